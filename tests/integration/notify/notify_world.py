@@ -19,10 +19,12 @@ PORT_HOLDERS: list[socket.socket] = []
 
 
 def eventually(holds: Callable[[], object], what: Callable[[], object] = str) -> None:
-    deadline = time.monotonic() + PATIENCE_S
+    """The pause grows with the wait, because many conditions start the program."""
+    began = time.monotonic()
     while not holds():
-        assert time.monotonic() < deadline, what()
-        time.sleep(0.1)
+        waited = time.monotonic() - began
+        assert waited < PATIENCE_S, what()
+        time.sleep(min(0.1 + waited / 10, 0.5))
 
 
 def free_port() -> int:

@@ -1,6 +1,7 @@
 #include "tests/support/servers/database_server.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <signal.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -16,6 +17,7 @@
 
 #include "spool/base/check.h"
 #include "tests/support/net/network_namespace.h"
+#include "tests/support/paths.h"
 #include "tests/support/patience.h"
 #include "tests/support/servers/nats_server.h"
 
@@ -67,6 +69,39 @@ void run_to_the_end(const std::vector<std::string>& argv, const std::string& log
   if (code == 0) return;
   std::fprintf(stderr, "%s %s:\n%s\n", argv[0].c_str(), code ? "failed" : "timed out", file_text(log).c_str());
   std::abort();
+}
+
+// The command that makes the data directory of a new server.
+std::vector<std::string> initializer(const DatabaseServerOptions& options, const std::string& directory) {
+  const std::string data = directory + "/data";
+  if (is_postgres(options)) {
+    return {find_program("initdb"), "-D", data, "-U", "postgres", "--auth-local=trust", "--auth-host=scram-sha-256",
+            "--no-sync", "-E", "UTF8", "--locale=C"};
+  }
+  if (DatabaseServer::is_oracle_mysql()) {
+    return {oracle_prefix() + "/bin/mysqld", "--no-defaults", "--initialize-insecure", "--datadir=" + data,
+            "--tmpdir=" + directory, "--innodb-flush-method=nosync"};
+  }
+  // A server that starts removes temporary tables from its tmpdir, those of others, too.
+  return {find_program("mariadb-install-db"), "--no-defaults", "--datadir=" + data, "--tmpdir=" + directory,
+          "--auth-root-authentication-method=normal", "--skip-test-db", "--skip-log-bin",
+          "--innodb-flush-log-at-trx-commit=0"};
+}
+
+// Where the build directory keeps the result of that command, because a copy is much faster. The name changes with the
+// user, the command and the installed version.
+std::string data_template(const DatabaseServerOptions& options) {
+  const std::vector<std::string> command = initializer(options, "");
+  const auto version = fs::last_write_time(command[0]).time_since_epoch().count();
+  const std::string identity = fmt::format("{} {} {}", ::geteuid(), fmt::join(command, " "), version);
+  const std::string templates = build_dir() + "/tests/database_templates";
+  fs::create_directories(templates);
+  return fmt::format("{}/{:x}", templates, std::hash<std::string>()(identity));
+}
+
+// Keeps the owner. MariaDB's redo log is nearly 100 MB of zeros, which become a hole.
+void copy_tree(const std::string& from, const std::string& to) {
+  CHECK(run_program({"cp", "--archive", "--sparse=always", from, to}).code == 0);
 }
 
 void write_file(const std::string& path, const std::string& text) {
@@ -127,25 +162,18 @@ void DatabaseServer::make_data() const {
         log);
     return;
   }
-  if (is_postgres(options_)) {
-    run_to_the_end({find_program("initdb"), "-D", data, "-U", "postgres", "--auth-local=trust",
-                    "--auth-host=scram-sha-256", "--no-sync", "-E", "UTF8", "--locale=C"},
-                   log);
-    // For clients in another network namespace (tests/support/net/network_link.h).
+  if (const std::string kept = data_template(options_); fs::exists(kept)) {
+    copy_tree(kept, data);
+  } else {
+    run_to_the_end(initializer(options_, directory_.path()), log);
+    // Several test programs can get here at once. The first rename wins, and none sees a partial copy.
+    const std::string draft = kept + '.' + fs::path(directory_.path()).filename().string();
+    copy_tree(data, draft);
+    if (::rename(draft.c_str(), kept.c_str()) != 0) fs::remove_all(draft);
+  }
+  // For clients in another network namespace (tests/support/net/network_link.h).
+  if (is_postgres(options_))
     std::ofstream(data + "/pg_hba.conf", std::ios::app) << "host all all 192.0.2.0/24 scram-sha-256\n";
-    return;
-  }
-  if (is_oracle_mysql()) {
-    run_to_the_end({oracle_prefix() + "/bin/mysqld", "--no-defaults", "--initialize-insecure", "--datadir=" + data,
-                    "--tmpdir=" + directory_.path(), "--innodb-flush-method=nosync"},
-                   log);
-    return;
-  }
-  // A server that starts removes temporary tables from its tmpdir, those of others, too.
-  run_to_the_end({find_program("mariadb-install-db"), "--no-defaults", "--datadir=" + data,
-                  "--tmpdir=" + directory_.path(), "--auth-root-authentication-method=normal", "--skip-test-db",
-                  "--skip-log-bin", "--innodb-flush-log-at-trx-commit=0"},
-                 log);
 }
 
 std::string DatabaseServer::socket() const {
