@@ -36,6 +36,19 @@ options_narrow_the_filter() {
   has errors 'Renamed.Case matches nothing'
 }
 
+# names_in FILE FIELDS: the distinct cases or values of lines like PREFIX/SUITE.CASE/VALUE.
+names_in() { sed 's,\.,/,' "$1" | cut -d/ -f"$2" | sort -u; }
+
+sample_has_each_case_and_each_value() {
+  local program=integration_last_state_test fields
+  cases $program >all
+  cases $program --sample >sample
+  [ "$(wc -l <sample)" -lt "$(wc -l <all)" ] || fail "--sample leaves nothing out"
+  for fields in 1,2,3 1,2,4; do
+    diff <(names_in all $fields) <(names_in sample $fields) || fail "--sample lacks a case or a value"
+  done
+}
+
 keys_are_tested_in_guarded_memory() {
   local program
   for program in $(realpath -e "$programs"/{crypto_*,integration_*,*_key*}_test | sort -u); do
@@ -65,6 +78,7 @@ summary_groups_skips_and_shows_failures() {
 
 every_case_is_in_one_program
 options_narrow_the_filter
+sample_has_each_case_and_each_value
 keys_are_tested_in_guarded_memory
 summary_groups_skips_and_shows_failures
 echo "every case is in one program, and the summary is right"

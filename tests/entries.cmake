@@ -13,21 +13,21 @@ macro(read_table name)
   endforeach()
 endmacro()
 read_table(extended_cases)
+read_table(full_cases)
 read_table(timed_cases)
 read_table(slow_programs)
 
 set(run_test ${CMAKE_CURRENT_SOURCE_DIR}/support/run_test.sh)
 
-# add_entry(NAME PROGRAM [EXTENDED] [SHARDS N] [ARGUMENTS ...] [ENVIRONMENT ...] [PROPERTIES ...])
-# The entry has the tier of its program, unless it is EXTENDED.
+# add_entry(NAME PROGRAM [TIER NAME] [SHARDS N] [ARGUMENTS ...] [ENVIRONMENT ...] [PROPERTIES ...])
+# The entry has the tier of its program, unless it names another.
 function(add_entry name program)
-  cmake_parse_arguments(entry EXTENDED SHARDS "ARGUMENTS;ENVIRONMENT;PROPERTIES" ${ARGN})
+  cmake_parse_arguments(entry "" "TIER;SHARDS" "ARGUMENTS;ENVIRONMENT;PROPERTIES" ${ARGN})
   if(NOT entry_SHARDS)
     set(entry_SHARDS 1)
   endif()
-  set(tier ${tier_of_${program}})
-  if(entry_EXTENDED)
-    set(tier extended)
+  if(NOT entry_TIER)
+    set(entry_TIER ${tier_of_${program}})
   endif()
   if(DEFINED slow_programs_of_${program})
     list(APPEND entry_PROPERTIES COST ${slow_programs_of_${program}})
@@ -47,7 +47,7 @@ function(add_entry name program)
     add_test(NAME ${test} COMMAND ${run_test} ${command} ${entry_ARGUMENTS})
     set_tests_properties(${test} PROPERTIES LABELS ${module_of_${program}} TIMEOUT 900 ${entry_PROPERTIES}
                          ENVIRONMENT "${entry_ENVIRONMENT};GTEST_SHARD_INDEX=${shard}")
-    add_to_tier(${tier} ${test} NEEDS ${group_of_${program}})
+    add_to_tier(${entry_TIER} ${test} NEEDS ${group_of_${program}})
     if(program STREQUAL spool_spool_crash_test)
       math(EXPR queue "${shard} % 2")
       set_tests_properties(${test} PROPERTIES COST 1000 RESOURCE_LOCK crash_queue_${queue})
@@ -58,41 +58,66 @@ endfunction()
 function(add_entries program)
   # The longest programs are cut into shards, which run in parallel.
   set(shards 1)
-  # For crash tests at every step or with sanitizers, which must finish in time on a fifth of a slow core. A prime
-  # spreads the cases of a long scenario.
-  set(long_crash_shards 11)
-  if(HOLDFAST_SANITIZE AND program MATCHES "^spool_(spool|pack|index)_crash_test$")
-    set(shards ${long_crash_shards})
-  elseif(HOLDFAST_SANITIZE AND program STREQUAL spool_spool_retention_test)
-    set(shards 2)  # one for each of its two power-cut cases
-  elseif(program MATCHES "^(spool_spool_crash|integration_sync)_test$")
+  if(program MATCHES "^(spool_spool_crash|integration_sync)_test$")
     set(shards 6)
   elseif(program MATCHES "^integration_(certify_|gateway_custody|nats_source|source_contract|streams_back)|sql_deployment")
     set(shards 3)
   elseif(program MATCHES "^(forwarder_target_contract|integration_(gateway|carry))_test$")
     set(shards 2)
   endif()
+  # Sweeps at every step or with sanitizers must finish in time on a fifth of a slow core. A prime spreads the cases of a
+  # long scenario.
+  set(sweep_shards ${shards})
+  if(program MATCHES "^spool_(spool|pack|index)_crash_test$")
+    set(sweep_shards 11)
+  elseif(program STREQUAL spool_spool_retention_test)
+    set(sweep_shards 2)  # one for each of its two power-cut cases
+  endif()
+  if(HOLDFAST_SANITIZE)
+    set(shards ${sweep_shards})
+  endif()
 
-  foreach(table extended timed)
+  foreach(table full extended timed)
     list(TRANSFORM ${table}_cases_of_${program} PREPEND --only= OUTPUT_VARIABLE only_${table})
     list(TRANSFORM ${table}_cases_of_${program} PREPEND --except= OUTPUT_VARIABLE except_${table})
   endforeach()
-  # The sparse run of the packs would only repeat a part of the run at every step, which is in the same tier.
-  if(HOLDFAST_SANITIZE OR NOT program STREQUAL spool_pack_crash_test)
-    add_entry(${program} ${program} SHARDS ${shards} ARGUMENTS ${except_extended} ${except_timed}
-              ENVIRONMENT HOLDFAST_TEST_SPARSE=1)
+
+  # CI takes a sample of a program: some steps of its sweeps, some pairs of a slow program's cases and parameters, and
+  # none of its rows in full_cases.txt. PROGRAM_whole then runs all of it. The parameters of a fixture are releases, and
+  # those of the target contract are all targets, so neither is sampled.
+  file(READ ${file_of_${program}} text)
+  set(sample ${except_full})
+  if(DEFINED slow_programs_of_${program} AND text MATCHES "\nTEST_P" AND NOT program MATCHES "released|target_contract")
+    list(APPEND sample --sample)
   endif()
+  # A stride is prime, because the sweeps choose their faults by the remainders of the step.
+  set(stride 7)
+  if(program STREQUAL spool_spool_crash_test)
+    set(stride 23)
+  endif()
+  set(whole_stride 1)
+  if(HOLDFAST_SANITIZE)
+    if(program MATCHES "^spool_(spool|pack)_crash_test$")
+      set(whole_stride 7)
+    endif()
+    set(sample "")
+    set(stride ${whole_stride})
+  elseif(sample OR text MATCHES "/sweep\\.h")
+    add_entry(${program}_whole ${program} TIER full SHARDS ${sweep_shards} ARGUMENTS ${except_timed})
+  endif()
+
+  add_entry(${program} ${program} SHARDS ${shards} ARGUMENTS ${sample} ${except_extended} ${except_timed}
+            ENVIRONMENT HOLDFAST_SWEEP_STRIDE=${stride})
   if(only_extended)
-    add_entry(${program}_extended ${program} ARGUMENTS ${only_extended} EXTENDED)
+    add_entry(${program}_extended ${program} TIER extended ARGUMENTS ${only_extended} ${sample})
   endif()
   if(only_timed)
-    add_entry(${program}_timed ${program} ARGUMENTS ${only_timed} ${except_extended} EXTENDED PROPERTIES RUN_SERIAL ON)
-  endif()
-  if(program MATCHES "^spool_(spool|pack)_crash_test$" AND NOT HOLDFAST_SANITIZE)
-    add_entry(${program}_every_step ${program} SHARDS ${long_crash_shards} EXTENDED)
+    add_entry(${program}_timed ${program} TIER extended ARGUMENTS ${only_timed} ${except_extended}
+              PROPERTIES RUN_SERIAL ON)
   endif()
   # A suite that takes SpoolWorld's default runs twice: with packs, and with one file per record.
   if(file_of_${program} MATCHES "^spool/(engine|files)/" AND NOT program MATCHES "kept|pack|released|retention|expiry|gauge|unwritten")
-    add_entry(${program}_unpacked ${program} SHARDS ${shards} ENVIRONMENT HOLDFAST_TEST_UNPACKED=1 EXTENDED)
+    add_entry(${program}_unpacked ${program} TIER full SHARDS ${shards}
+              ENVIRONMENT HOLDFAST_TEST_UNPACKED=1 HOLDFAST_SWEEP_STRIDE=${whole_stride})
   endif()
 endfunction()

@@ -6,12 +6,12 @@
 # The default is the short tier: the quick tests and linters, the demo, the example deployments, a crash test of the
 # spool and a fixture of each release. --quick runs the same tests, and no linter.
 # --only builds and runs the tests of any tier whose names match the regular expression. It compiles each uncommitted
-# source alone, so that the next edit builds in seconds.
+# source alone, so that the next edit builds in seconds. `durable-path` and `scheduler` stand for their whole sweeps.
 # --failed repeats the tests that failed in each preset's last run.
-# --extended runs the second tier: the slow tests, the simulators, crashes at every step, large servers, the Debian
-# package and clang-tidy. CI runs the default and then --extended.
-# --full runs both, adds the mutants, clang-tidy's path analysis and virtual machines (a boot under systemd, ten power
-# cuts), and repeats the unit and crash tests with sanitizers.
+# --extended runs the second tier: the slow tests, large servers, the Debian package and clang-tidy, with a fixed sample
+# of the crash sweeps, the simulators' seeds and the repetitions for each server. CI runs the default and --extended.
+# --full runs both, and all that they only sample. It adds the mutants, clang-tidy's path analysis and virtual machines
+# (a boot under systemd, ten power cuts), and repeats the unit and crash tests with sanitizers.
 # --preset runs all tests under that CMake preset instead, and can be repeated.
 # The exit status is 0 if everything passed. Skipped tests are counted by reason.
 set -euo pipefail
@@ -30,7 +30,11 @@ while [ $# -gt 0 ]; do
       mode=${1#--}
       if [ "$mode" = only ]; then
         [ $# -ge 2 ] || die "--only needs a pattern of test names, such as spool_ledger"
-        pattern=$2
+        case "$2" in
+          durable-path) pattern='^(crypto|spool)_.*_test|_crash_test|^appliance_(custody|follow_.*)_test|^clock_sim' ;;
+          scheduler) pattern='^(delivery|clock)_sim|^forwarder_(forwarder|paced_delivery|scheduler)_test' ;;
+          *) pattern=$2 ;;
+        esac
         shift
       fi ;;
     --preset)

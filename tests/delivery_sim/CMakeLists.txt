@@ -24,30 +24,33 @@ function(add_simulator name)
 endfunction()
 
 add_simulator(delivery_sim $<TARGET_OBJECTS:delivery_sim_scheduler>)
-add_test(NAME delivery_sim COMMAND ${run_test} $<TARGET_FILE:delivery_sim> --seeds 1..1000)
-add_test(NAME delivery_sim_hub COMMAND ${run_test} $<TARGET_FILE:delivery_sim> --hub --seeds 1..300)
-add_test(NAME delivery_sim_scripts COMMAND ${run_test} $<TARGET_FILE:delivery_sim> --scripts --seeds 1..100)
-set_tests_properties(delivery_sim delivery_sim_hub delivery_sim_scripts
-                     PROPERTIES LABELS integration TIMEOUT 900 COST 100)
-add_to_tier(extended delivery_sim delivery_sim_hub delivery_sim_scripts NEEDS delivery_sim)
+function(add_simulation tier name)
+  add_test(NAME ${name} COMMAND ${run_test} $<TARGET_FILE:delivery_sim> ${ARGN})
+  set_tests_properties(${name} PROPERTIES LABELS integration TIMEOUT 900)
+  add_to_tier(${tier} ${name} NEEDS delivery_sim)
+endfunction()
+
+add_simulation(extended delivery_sim --seeds 1..100)
+add_simulation(extended delivery_sim_hub --hub --seeds 1..30)
+add_simulation(extended delivery_sim_scripts --scripts --seeds 1..20)
+foreach(first RANGE 1 20000 1000)
+  math(EXPR last "${first} + 999")
+  add_simulation(full delivery_sim_whole_${last} --seeds ${first}..${last})
+endforeach()
+add_simulation(full delivery_sim_hub_whole --hub --seeds 1..300)
+add_simulation(full delivery_sim_scripts_whole --scripts --seeds 1..100)
 # Seeds beyond those that show a rare case: a cut that hits a record among transfers, and a refund that lets the next photo fit.
 # In 7055 and 14266, other records join a batch after a failure with a large response.
 # In 3314 and 11164, a record hangs while its subject's newest one waits.
 # In 5270, a large record follows a failure on a budget. In 6161, one cut hits records of several subjects.
 # In 9325, connections fail on a budget after one record has. In 19581, a lane's newest record gets a successor.
 foreach(seed 3314 5270 6161 7055 9325 10410 11164 14266 17760 19581)
-  add_test(NAME delivery_sim_${seed} COMMAND delivery_sim --seed ${seed})
-  set_tests_properties(delivery_sim_${seed} PROPERTIES LABELS integration TIMEOUT 900)
-  add_to_tier(extended delivery_sim_${seed} NEEDS delivery_sim)
+  add_simulation(extended delivery_sim_${seed} --seed ${seed})
 endforeach()
 # A subject gets a lane while that of its site has skipped one of its records.
-add_test(NAME delivery_sim_hub_5642 COMMAND delivery_sim --hub --seed 5642)
-set_tests_properties(delivery_sim_hub_5642 PROPERTIES LABELS integration TIMEOUT 900)
-add_to_tier(extended delivery_sim_hub_5642 NEEDS delivery_sim)
+add_simulation(extended delivery_sim_hub_5642 --hub --seed 5642)
 # During an outage, readings hide a command of a lower priority.
-add_test(NAME delivery_sim_scripts_331 COMMAND delivery_sim --scripts --seed 331)
-set_tests_properties(delivery_sim_scripts_331 PROPERTIES LABELS integration TIMEOUT 900)
-add_to_tier(extended delivery_sim_scripts_331 NEEDS delivery_sim)
+add_simulation(extended delivery_sim_scripts_331 --scripts --seed 331)
 
 # mutants/Dn-NAME.patch breaks rule Dn in one file, whose functions then replace those of the product's library.
 # Dn-scripts-NAME.patch is run with --scripts.

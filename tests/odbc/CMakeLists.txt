@@ -15,6 +15,8 @@ set(cases_deployment "Mysql.ServerDefaults*:*RowThatA*/Direct:*RefusedLogin*/Dir
 set(cases_rows "*EveryMode*:*Conflict*:*ReadBack*:*Tills*")
 foreach(suite target value rows fault deployment)
   set(program forwarder_sql_${suite}_test)
-  add_entry(${program}_odbc ${program} ARGUMENTS --gtest_filter=${cases_${suite}} EXTENDED
+  add_entry(${program}_odbc_whole ${program} TIER full ARGUMENTS --gtest_filter=${cases_${suite}}
             ENVIRONMENT HOLDFAST_TEST_ODBC=1)
 endforeach()
+add_entry(forwarder_sql_target_test_odbc forwarder_sql_target_test ARGUMENTS --gtest_filter=${cases_target} --sample
+          ENVIRONMENT HOLDFAST_TEST_ODBC=1)

@@ -8,7 +8,8 @@ endfunction()
 
 # VictoriaMetrics is a large package, and MariaDB is slow to set up.
 add_readings_test(default readings --seeds 1..24 --destinations influxdb,postgres,thingsboard)
-add_readings_test(extended readings_extended --seeds 25..84)
+add_readings_test(extended readings_extended --seeds 25..44)
+add_readings_test(full readings_whole --seeds 45..84)
 # A restart in a repeated hour without a zone and with a wrong one, and a message near that hour with a wrong format.
 # In 752, one logger has several files, and rows with one time continue after a restart.
 foreach(seed 642 651 739 752)

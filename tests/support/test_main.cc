@@ -5,6 +5,7 @@
 //     --program=MODULE_NAME_test   also run the cases of this file
 //     --only=PATTERN               run only the cases that match one of these patterns
 //     --except=PATTERN             leave out the cases that match
+//     --sample                     in a suite with parameters, run each case and each value once, not every pair
 //
 // A program or pattern that matches no case aborts the run, so that a renamed case cannot drop out of a list.
 #include <fnmatch.h>
@@ -16,6 +17,7 @@
 #include <set>
 #include <span>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -56,6 +58,7 @@ class CasePatterns {
 
 struct CaseSelection {
   CasePatterns programs, only, except;
+  bool samples = false;
 };
 
 std::string last_path_part(const std::string& path) {
@@ -70,6 +73,7 @@ CaseSelection read_selection(std::span<char*> arguments) {
     if (argument.starts_with("--program=")) selection.programs.add(value);
     if (argument.starts_with("--only=")) selection.only.add(value);
     if (argument.starts_with("--except=")) selection.except.add(value);
+    if (argument == "--sample") selection.samples = true;
   }
   return selection;
 }
@@ -80,6 +84,19 @@ std::string program_of(const testing::TestInfo& test) {
   file.erase(file.rfind('.')).erase(0, file.find('/', file.rfind("tests/")) + 1);
   const std::size_t slash = file.find('/');
   return slash == std::string::npos ? file : file.substr(0, slash) + '_' + last_path_part(file);
+}
+
+// A suite with parameters is a table of cases and values, listed case by case. Its sample is the diagonal, which wraps
+// around until it has met every case and every value.
+bool is_in_sample(const testing::TestSuite& suite, int index) {
+  const auto case_at = [&](int place) {
+    const std::string_view name = suite.GetTestInfo(place)->name();
+    return name.substr(0, name.find('/'));
+  };
+  int values = 1;
+  while (values < suite.total_test_count() && case_at(values) == case_at(0)) ++values;
+  const int cases = suite.total_test_count() / values, row = index / values, column = index % values;
+  return row % values == column || column % cases == row;
 }
 
 // The full names of the cases that are not selected, each after a colon.
@@ -95,7 +112,7 @@ std::string excluded_cases(CaseSelection selection) {
         abort_selection(name + " is in a suite that another file of its group has too; rename the newer suite");
       if (selection.programs.empty() || selection.programs.match(program)) {
         const bool wanted = selection.only.empty() || selection.only.match(name);
-        if (!selection.except.match(name) && wanted) continue;
+        if (!selection.except.match(name) && wanted && (!selection.samples || is_in_sample(suite, index))) continue;
       }
       excluded += ':' + name;
     }

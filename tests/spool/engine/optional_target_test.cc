@@ -6,6 +6,7 @@
 #include <random>
 
 #include "tests/support/sim/spool_world.h"
+#include "tests/support/sim/sweep.h"
 
 namespace holdfast {
 namespace {
@@ -620,7 +621,7 @@ TEST(OptionalTargetUnderCuts, PowerGoesAtEveryStep_WhatItDoesNotGetIsCounted) {
   OptionalWorld whole(3);
   lags(whole);
   ASSERT_EQ(whole.acknowledged.size(), 17u) << whole.last_error;
-  for (std::uint64_t step = 1; step <= whole.fs.steps(); ++step) {
+  for (std::uint64_t step = 1; step <= whole.fs.steps(); step += sweep_stride()) {
     const Loss loss = std::array{Loss::drop_all, Loss::keep_all, Loss::random}[step % 3];
     SCOPED_TRACE("cut at step " + std::to_string(step) + ", loss " + std::to_string(static_cast<int>(loss)));
     OptionalWorld world(3, step);

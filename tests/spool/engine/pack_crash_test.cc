@@ -3,10 +3,10 @@
 #include <gtest/gtest.h>
 
 #include <array>
-#include <cstdlib>
 #include <functional>
 
 #include "tests/spool/engine/pack_world.h"
+#include "tests/support/sim/sweep.h"
 
 namespace holdfast {
 namespace {
@@ -16,11 +16,6 @@ using namespace std::chrono_literals;
 constexpr std::uint64_t kBlockBytes = 4096;
 constexpr std::array kLosses{Loss::drop_all, Loss::keep_names, Loss::keep_bytes, Loss::keep_names_and_sizes,
                              Loss::keep_all};
-
-// As in spool_crash_test.cc.
-std::uint64_t stride() {
-  return std::getenv("HOLDFAST_TEST_SPARSE") != nullptr ? 7 : 1;
-}
 
 struct Scenario {
   const char* name;
@@ -152,7 +147,7 @@ class PackCrash : public testing::TestWithParam<Scenario> {
   // Runs the scenario once for each step, with the fault there. `recover` then leaves the spool open or stopped.
   void at_every_step(Fault fault, const std::function<void(PackWorld&, std::uint64_t)>& recover) const {
     bool struck = true;
-    for (std::uint64_t step = 1; struck && !HasFailure(); step += stride()) {
+    for (std::uint64_t step = 1; struck && !HasFailure(); step += sweep_stride()) {
       PackWorld world;
       world.copy_from(prepared);
       world.may_repeat = prepared.may_repeat;
@@ -229,7 +224,7 @@ TEST(PackRemoval, PowerLossAtEveryStep_BringsBackNoDeliveredRecord) {
   backlog(prepared);
   prepared.fs.set_type("older", true, false);
   bool struck = true;
-  for (std::uint64_t step = 1; struck && !HasFailure(); ++step) {
+  for (std::uint64_t step = 1; struck && !HasFailure(); step += sweep_stride()) {
     PackWorld world;
     world.copy_from(prepared);
     ASSERT_TRUE(world.start() && world.deliver(world.hub) == 8 && world.spool->sync_settlements().ok());

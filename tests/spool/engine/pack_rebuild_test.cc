@@ -7,6 +7,7 @@
 #include "spool/format/inventory.h"
 #include "spool/fs/path.h"
 #include "tests/spool/engine/pack_world.h"
+#include "tests/support/sim/sweep.h"
 
 namespace holdfast {
 namespace {
@@ -215,7 +216,7 @@ TEST_F(PairOfDamage, PowerLossAtEveryStepOfTheRebuild_CountsTheLossOnce) {
   world.fs.overwrite(large_pack, 0, Bytes(world.fs.bytes(large_pack).size(), 0x5a));
   world.fs.erase(world.path(69));
   damage_index(world);
-  for (std::uint64_t step = 1; !HasFailure(); ++step) {
+  for (std::uint64_t step = 1; !HasFailure(); step += sweep_stride()) {
     SCOPED_TRACE(step);
     PackWorld cut;
     cut.copy_from(world);
@@ -282,7 +283,7 @@ TEST_F(ReusedSegments, PowerLossAtEveryStepOfTheStart_IsNoLoss) {
   ASSERT_TRUE(world.start());
   leave_a_gap();
   damage_index(world);
-  for (std::uint64_t step = 1; !HasFailure(); ++step) {
+  for (std::uint64_t step = 1; !HasFailure(); step += sweep_stride()) {
     SCOPED_TRACE(step);
     PackWorld cut;
     cut.copy_from(world);
@@ -387,7 +388,7 @@ TEST_F(Discarded, PowerLossAtEveryStep_KeepsAllOthers_AndAFinishedCommandOutlast
   world.options.journal_bytes = std::uint64_t{256} << 10;
   world.fill(15);
   ASSERT_TRUE(world.pass(2s) && world.close());
-  for (std::uint64_t step = 1; !HasFailure(); ++step) {
+  for (std::uint64_t step = 1; !HasFailure(); step += sweep_stride()) {
     SCOPED_TRACE(step);
     PackWorld cut;
     cut.copy_from(world);
@@ -472,7 +473,7 @@ TEST_F(EmptiedPack, WithALinkInABackup_IsNotTruncated) {
 }
 
 TEST_F(EmptiedPack, PowerLossAtEveryStep_WithTheIndex_IsNoLoss) {
-  for (std::uint64_t step = 1; !HasFailure(); ++step) {
+  for (std::uint64_t step = 1; !HasFailure(); step += sweep_stride()) {
     PackWorld cut;
     cut.copy_from(world);
     ASSERT_TRUE(cut.start());

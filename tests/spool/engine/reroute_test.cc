@@ -8,6 +8,7 @@
 #include <array>
 
 #include "tests/support/sim/spool_world.h"
+#include "tests/support/sim/sweep.h"
 
 namespace holdfast {
 namespace {
@@ -204,7 +205,7 @@ TEST_F(Rerouting, PowerCutAtEveryStep_LosesNoRecord_AndAFinishedCommandOutlastsT
   ASSERT_EQ(retire_two_targets(whole, prepared), 2);
   constexpr std::array kLosses{Loss::drop_all, Loss::keep_names, Loss::keep_all, Loss::keep_bytes};
   constexpr std::array kFaults{FaultKind::power_cut, FaultKind::power_cut, FaultKind::full};
-  for (std::uint64_t step = prepared + 1; step <= whole.fs.steps() + 1 && !HasFailure(); ++step) {
+  for (std::uint64_t step = prepared + 1; step <= whole.fs.steps() + 1 && !HasFailure(); step += sweep_stride()) {
     for (std::uint64_t way = 0; way < kFaults.size(); ++way) {
       const std::string when = fmt::format("step {}, way {}", step, way);
       ReroutedDevice cut;

@@ -6,6 +6,7 @@
 #include "spool/fs/path.h"
 #include "spool/journal/unread_starts.h"
 #include "tests/support/sim/spool_world.h"
+#include "tests/support/sim/sweep.h"
 
 namespace holdfast {
 namespace {
@@ -73,7 +74,7 @@ TEST(SpoolBadRegion, InTheJournal_IsGivenUpWhenItHasLasted_AndTheRestFlows) {
 // The power goes at every step of giving it up.
 TEST(SpoolBadRegion, InTheJournal_PowerGoesWhileItIsGivenUp_NothingElseIsLost) {
   for (const char* segment : {"journal/0.seg", "journal/1.seg", "journal/2.seg"}) {
-    for (std::uint64_t step = 1;; ++step) {
+    for (std::uint64_t step = 1;; step += sweep_stride()) {
       SCOPED_TRACE(testing::Message() << segment << ", cut at step " << step);
       SpoolWorld world(step);
       ASSERT_TRUE(world.open());

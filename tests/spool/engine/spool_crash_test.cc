@@ -8,20 +8,15 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
-#include <cstdlib>
 #include <functional>
 
 #include "tests/support/sim/spool_world.h"
+#include "tests/support/sim/sweep.h"
 
 namespace holdfast {
 namespace {
 
-// Without sanitizers every step; with them, ten times slower, every seventh. HOLDFAST_TEST_SPARSE does the same.
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-constexpr std::uint64_t kStride = 7;
-#else
-const std::uint64_t kStride = std::getenv("HOLDFAST_TEST_SPARSE") != nullptr ? 7 : 1;
-#endif
+const std::uint64_t kStride = sweep_stride();
 
 struct Scenario {
   const char* name;

@@ -4,6 +4,7 @@
 
 #include "spool/format/manifest.h"
 #include "tests/support/sim/spool_world.h"
+#include "tests/support/sim/sweep.h"
 
 namespace holdfast {
 namespace {
@@ -120,7 +121,7 @@ void expect_kept_after_power_loss(HubSpool& world, std::span<const Arrival> arri
 TEST(SpoolProvenance, PowerLossAtEveryStep_NoAcknowledgedRecordIsLostOrChanged) {
   for (const auto& scenario : {std::pair(Loss::drop_all, 0), {Loss::keep_names, 1}, {Loss::random, 2}}) {
     bool finished = false;
-    for (std::uint64_t step = 1; !finished; ++step) {
+    for (std::uint64_t step = 1; !finished; step += sweep_stride()) {
       SCOPED_TRACE(fmt::format("step {}, scenario {}", step, scenario.second));
       HubSpool world;
       const std::vector<Arrival> arrivals = arrivals_of_each_kind(world, scenario.second);
@@ -217,7 +218,7 @@ TEST(SpoolCensus, LargeFileWithoutAValidStart_ProvesNoTime_AndNoStartIsLaterThan
 TEST(SpoolCensus, PowerLossAtEveryStep_EachRecordIsHeldOrCountedAsDropped) {
   for (const Loss loss : {Loss::drop_all, Loss::random}) {
     bool finished = false;
-    for (std::uint64_t step = 1; !finished; ++step) {
+    for (std::uint64_t step = 1; !finished; step += sweep_stride()) {
       SCOPED_TRACE(step);
       HubSpool world;
       world.route = *world.spool->route_number({{world.hub}}, std::chrono::minutes(1));
@@ -260,7 +261,7 @@ bool deliver_with_memos(SpoolWorld& world, std::uint8_t& settled) {
 TEST(SpoolMemo, PowerLossAtEveryStep_KeepsTheMemoOfEachRemovedRecord) {
   for (const Loss loss : {Loss::drop_all, Loss::random}) {
     bool finished = false;
-    for (std::uint64_t step = 1; !finished; ++step) {
+    for (std::uint64_t step = 1; !finished; step += sweep_stride()) {
       SCOPED_TRACE(step);
       HubSpool world;
       world.fs.fail_at(world.fs.steps() + step, {});
@@ -281,7 +282,7 @@ TEST(SpoolMemo, PowerLossAtEveryStep_KeepsTheMemoOfEachRemovedRecord) {
 TEST(SpoolMemo, BacklogWithPowerLossAtEveryStep_KeepsTheMemoWithoutIndexAndJournal) {
   const Bytes older(Spool::kMostMemoBytes, 1), newer(1000, 2);
   bool finished = false;
-  for (std::uint64_t step = 1; !finished; ++step) {
+  for (std::uint64_t step = 1; !finished; step += sweep_stride()) {
     SCOPED_TRACE(step);
     HubSpool world;
     world.spool->set_memo(older);

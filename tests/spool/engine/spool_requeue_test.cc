@@ -8,6 +8,7 @@
 
 #include "tests/support/sim/faulty_file_system.h"
 #include "tests/support/sim/spool_world.h"
+#include "tests/support/sim/sweep.h"
 
 namespace holdfast {
 namespace {
@@ -137,7 +138,7 @@ TEST(Requeue, OfWhatHadAnIdentity_KeepsIt) {
 TEST(Requeue, ThatIsCutAtAnyStep_LosesNothing) {
   for (const Loss loss : {Loss::drop_all, Loss::keep_all}) {
     bool struck = true;
-    for (std::uint64_t step = 1; struck; ++step) {
+    for (std::uint64_t step = 1; struck; step += sweep_stride()) {
       SCOPED_TRACE(step);
       ASSERT_LT(step, 1000u);
       Box box;
@@ -164,7 +165,7 @@ TEST(Requeue, ThatIsCutAtAnyStep_LosesNothing) {
 
 TEST(Requeue, WithoutRoom_LeavesTheRecordWhereItWas) {
   bool struck = true;
-  for (std::uint64_t step = 1; struck; ++step) {
+  for (std::uint64_t step = 1; struck; step += sweep_stride()) {
     SCOPED_TRACE(step);
     ASSERT_LT(step, 1000u);
     Box box;

@@ -9,6 +9,7 @@
 #include "spool/engine/maintenance/eviction_budget.h"
 #include "tests/support/seed.h"
 #include "tests/support/sim/spool_world.h"
+#include "tests/support/sim/sweep.h"
 
 namespace holdfast {
 namespace {
@@ -592,7 +593,7 @@ TEST_P(Retention, PowerCutOrFailureAtEveryStep_EachRecordIsDeliveredOrCounted) {
   ASSERT_EQ(counted, 11U);
   constexpr std::array kLosses{Loss::drop_all, Loss::keep_names, Loss::keep_all, Loss::keep_bytes};
   constexpr std::array kFaults{FaultKind::power_cut, FaultKind::io, FaultKind::full};
-  for (std::uint64_t step = prepared + 1; step <= device.fs.steps() && !HasFailure(); ++step) {
+  for (std::uint64_t step = prepared + 1; step <= device.fs.steps() && !HasFailure(); step += sweep_stride()) {
     for (std::uint64_t way = 0; way < kFaults.size(); ++way) {
       const std::string when = fmt::format("step {}, way {}", step, way);
       Device cut(GetParam());

@@ -4,6 +4,7 @@
 #include "spool/format/manifest.h"
 #include "spool/fs/path.h"
 #include "tests/spool/engine/pack_world.h"
+#include "tests/support/sim/sweep.h"
 
 namespace holdfast {
 namespace {
@@ -108,7 +109,7 @@ TEST(TakenDisk, FaultAtEveryStepOfAStartAndADrain_LosesNothing) {
     return world.start() && world.deliver(world.hub, 3) >= 0 && world.remove_names() && world.close();
   };
   for (const Fault fault : {Fault{}, Fault{FaultKind::io}, Fault{FaultKind::short_write}}) {
-    for (std::uint64_t step = 1; !HasFailure(); ++step) {
+    for (std::uint64_t step = 1; !HasFailure(); step += sweep_stride()) {
       SCOPED_TRACE(testing::Message() << "step " << step << ", fault " << static_cast<int>(fault.kind));
       PackWorld world;
       world.copy_from(stopped);
@@ -203,7 +204,7 @@ TEST_F(ThinnedDirectory, FaultAtEveryStep_KeepsEachName) {
   const std::vector<std::string> names = world.fs.files("records/");
   world.fs.set_type("older", true, false);
   for (const Fault fault : {Fault{}, Fault{FaultKind::full}}) {
-    for (std::uint64_t step = 1; !HasFailure(); ++step) {
+    for (std::uint64_t step = 1; !HasFailure(); step += sweep_stride()) {
       PackWorld cut;
       cut.copy_from(world);
       ASSERT_TRUE(cut.open());

@@ -7,6 +7,7 @@
 #include "spool/fs/reserve.h"
 #include "spool/index/index.h"
 #include "tests/spool/index/index_records.h"
+#include "tests/support/sim/sweep.h"
 
 namespace holdfast {
 namespace {
@@ -99,7 +100,7 @@ void make_small(SimulatedFileSystem& fs) {
 }
 
 TEST(IndexCrash, PowerCutAtEveryStep_LeavesWholeChanges_AndEveryDurableOne) {
-  for (std::uint64_t step = 1;; ++step) {
+  for (std::uint64_t step = 1;; step += sweep_stride()) {
     SimulatedFileSystem fs(step);
     make_small(fs);
     fs.fail_at(step, {FaultKind::power_cut});
@@ -121,7 +122,7 @@ TEST(IndexCrash, PowerCutAtEveryStep_LeavesWholeChanges_AndEveryDurableOne) {
 
 TEST(IndexCrash, FailureAtEveryStep_ReadsIncluded_EndsThisLife_AndIsNoCorruption) {
   for (const FaultKind kind : {FaultKind::io, FaultKind::short_write, FaultKind::unavailable}) {
-    for (std::uint64_t step = 1;; ++step) {
+    for (std::uint64_t step = 1;; step += sweep_stride()) {
       SimulatedFileSystem fs(step);
       make_small(fs);
       fs.count_reads(true);
@@ -213,7 +214,7 @@ TEST(IndexCrash, OnAFullDisk_SettlingGetsTheReserve_FilingDoesNot_AndBothGoOnWhe
 
 TEST(IndexCrash, FullAtEveryStep_ChangesNothing_AndIsNoCorruption) {
   for (const bool persistent : {false, true}) {
-    for (std::uint64_t step = 1;; ++step) {
+    for (std::uint64_t step = 1;; step += sweep_stride()) {
       SimulatedFileSystem fs(step);
       fs.fail_at(step, {FaultKind::full, persistent, false});
       Progress progress;
@@ -422,7 +423,7 @@ TEST(IndexCrash, PowerCutWhileItIsSetAside_EndsInANewIndexAllTheSame) {
   make_small(*before);
   before->overwrite(kPath, 0, Bytes(4096, 'x'));
   before->erase(kWal);
-  for (std::uint64_t step = 1;; ++step) {
+  for (std::uint64_t step = 1;; step += sweep_stride()) {
     const auto fs = before->copy();
     fs->fail_at(fs->steps() + step, {FaultKind::power_cut});
     const auto opened = Index::open(*fs, kUuid, "new");
