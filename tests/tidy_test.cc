@@ -302,7 +302,7 @@ TEST(Tidy, OnlyListedFilesSyncOrRename) {
       "forwarder/clients/batches/plan_store.cc", "appliance/intake/sources/directory/directory_image.cc",
       "spool/engine/records/keeper_marks.cc", "appliance/intake/sources/mqtt/common/recent_messages.cc",
       "appliance/service/carry/carried_lists.cc", "forwarder/delivery/state/sent_records.cc",
-      "forwarder/uplink/uplink_store.cc", "spool/fs/slot_file.cc",
+      "forwarder/uplink/uplink_store.cc", "spool/fs/slot_file.cc", "appliance/intake/saved_times.cc",
       // Directories, keys, owners and installed files.
       "appliance/base/locked_file.cc", "appliance/cli/commands/image_prepare.cc",
       "appliance/cli/commands/key_rotate.cc", "appliance/cli/sync/sync_user.cc",

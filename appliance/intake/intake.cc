@@ -355,6 +355,7 @@ Result<void> Intake::publish_dead_letters() {
 
 Result<IntakeRound> Intake::commit(Nanoseconds now, SpoolGate::Lease& lease) {
   progress_.begin(kSyncBound);
+  marker_.save_before_commit();
   const auto verdicts = put_unless_ignored();
   if (!verdicts) {
     if (verdicts.error().kind == ErrorKind::io) return verdicts.error();

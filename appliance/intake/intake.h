@@ -85,6 +85,9 @@ class Intake {
   // round without messages.
   Result<IntakeRound> step(Nanoseconds now, Nanoseconds wait);
 
+  // After the last step(), on its thread. It saves what the next run should know of the readings.
+  void close() { marker_.close(); }
+
   // Whether routes ignored every message of the last round. Only for the thread of step().
   bool has_only_ignored() const { return has_only_ignored_; }
   // False while it pauses the source, pulls or acknowledges a batch.

@@ -1,14 +1,56 @@
 #include "appliance/intake/reading_marker.h"
 
-#include <functional>
+#include <optional>
 #include <utility>
 
+#include "appliance/base/locked_file.h"
+#include "appliance/intake/saved_times.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/file_piece.h"
+#include "forwarder/reading/distinct_times.h"
 #include "forwarder/reading/source_time.h"
 #include "spool/record/identity.h"
 
 namespace holdfast {
+namespace {
+
+struct PointAtTargets {
+  std::uint64_t sensor = 0;
+  std::optional<PointKeyTime> time{};  // nothing if the targets disagree, because a record has only one step
+};
+
+PointAtTargets point_at_targets(const ReadingRules& rules, std::string_view site, const Envelope& envelope) {
+  PointAtTargets point;
+  bool disagree = false;
+  for (const auto& keys : rules.point_keys) {
+    const PointKeys::Values values = keys->values_of(envelope, site);
+    if (!values.series.empty()) point.sensor += reading_digest(0, as_bytes(values.series));
+    disagree = disagree || (point.time && values.time && point.time != values.time);
+    if (values.time) point.time = values.time;
+  }
+  if (disagree) point.time.reset();
+  return point;
+}
+
+}  // namespace
+
+struct ReadingMarker::OwnTimes {
+  explicit OwnTimes(const ReadingRules& rules) {
+    times.memory().secret = rules.secret;
+    if (rules.state_name.empty()) return;
+    if (auto opened = open_state_directory(rules.state_dir)) {
+      files = std::move(*opened);
+      saved.emplace(*files, rules.state_name, times.memory());
+    }
+  }
+
+  DistinctTimes times;
+  std::unique_ptr<FileSystem> files;
+  std::optional<SavedTimes> saved;
+};
+
+ReadingMarker::ReadingMarker() = default;
+ReadingMarker::~ReadingMarker() = default;
 
 void ReadingMarker::mark(const ReadingRules& rules, std::string_view site, Incoming& message) {
   Envelope& envelope = message.envelope;
@@ -21,27 +63,52 @@ void ReadingMarker::mark(const ReadingRules& rules, std::string_view site, Incom
   } else if (rules.time != nullptr) {
     (void)rules.time->apply(envelope, site);  // a failure is reported when the record is due
   }
+  const PointAtTargets point = point_at_targets(rules, site, envelope);
   if (facts.has_own_time || facts.lacks_time) {
-    place_own_time(message);
+    // A provisional time counts too, so that the readings stay apart once it can be read.
+    const std::int64_t time_ns = facts.lacks_time ? facts.own_time_ns : timestamp_of(envelope);
+    place_stated_time(rules, message, point.sensor, {time_ns, facts.is_exact});
+    if (facts.step != 0) facts.step += kFinalStep;
+  } else if (point.time) {
+    place_stated_time(rules, message, point.sensor, *point.time);
+    facts.step += kFinalStep;
   } else if (may_be_influx_point(as_text(envelope.payload)) && find_header(envelope, kLineHeader)) {
     place_line(envelope);
   }
   if (!facts.has_own_time && facts.own_time_ns == 0) facts.shift_ms = shift_in_burst(envelope.origin.timestamp_ns);
 }
 
-// A provisional time counts too, so that the readings stay apart once it can be read.
-void ReadingMarker::place_own_time(Incoming& message) {
-  const std::hash<std::string_view> hash;
+void ReadingMarker::save_before_commit() {
+  if (own_times_ == nullptr) return;
+  if (std::optional<SavedTimes>& saved = own_times_->saved) saved->save_before_commit();
+}
+
+void ReadingMarker::close() {
+  if (own_times_ == nullptr) return;
+  if (std::optional<SavedTimes>& saved = own_times_->saved) saved->close();
+}
+
+void ReadingMarker::place_stated_time(const ReadingRules& rules, Incoming& message, std::uint64_t sensor,
+                                      PointKeyTime time) {
   Envelope& envelope = message.envelope;
   ReadingFacts& facts = envelope.reading;
-  std::uint64_t series = hash(envelope.subject);
-  if (facts.names_file) series += 3 * hash(find_header(envelope, kPathHeader).value_or(""));
-  auto reading =
-      DistinctTimes::reading_of(envelope, series, facts.lacks_time ? facts.own_time_ns : timestamp_of(envelope));
-  reading.earlier_rows = message.earlier_rows;
-  // Its time is from `waited_time`, and it would have been a point of its own if it had not waited.
-  reading.is_event = facts.has_waited && facts.settings == 0 && !message.is_replay;
-  own_times_.place(reading, facts);
+  DistinctTimes::Reading reading{
+      .series = reading_digest(0, as_bytes(envelope.subject)),
+      .sensor = sensor,
+      .time_ns = time.ns,
+      .is_exact = time.is_exact,
+      .payload = envelope.payload,
+      .earlier_rows = message.earlier_rows,
+      .continues_file = message.continues_file,
+      // Its time is from `waited_time`, and it would have been a point of its own if it had not waited.
+      .is_event = facts.has_own_time && facts.has_waited && facts.settings == 0 && !message.is_replay};
+  if (facts.names_file)
+    reading.series = reading_digest(reading.series, as_bytes(find_header(envelope, kPathHeader).value_or("")));
+  if (find_header(envelope, kLineHeader)) reading.row = envelope.origin.sequence;
+  if (own_times_ == nullptr) own_times_ = std::make_unique<OwnTimes>(rules);
+  const DistinctTimes::Place place = own_times_->times.place(reading);
+  facts.step = place.step;
+  facts.shift_ms = place.shift_ms;
 }
 
 // P5. The count continues through all files, because several can have one time. It starts at the first line's sequence,
@@ -49,8 +116,12 @@ void ReadingMarker::place_own_time(Incoming& message) {
 void ReadingMarker::place_line(Envelope& envelope) {
   const std::string_view line = as_text(envelope.payload);
   if (!lacks_influx_time(line)) return;
-  const std::pair file(DistinctTimes::reading_of(envelope, 0, 0).file, envelope.origin.timestamp_ns);
-  if (std::exchange(file_of_rows_, file) != file) rows_ = {};
+  const std::string_view id = find_header(envelope, kIdempotencyKeyHeader).value_or("");
+  const std::string_view file = id.substr(0, id.find('-'));  // a row's id begins with that of its file
+  if (file_of_rows_.first != file || file_of_rows_.second != envelope.origin.timestamp_ns) {
+    file_of_rows_ = {std::string(file), envelope.origin.timestamp_ns};
+    rows_ = {};
+  }
   if (next_row_ == 0) next_row_ = 1 + static_cast<std::int64_t>(envelope.origin.sequence % (kMillisecondInNs / 2));
   const std::int64_t row = rows_.time_of(line, next_row_);
   if (row == next_row_) next_row_ = 1 + (next_row_ % (kMillisecondInNs - 1));

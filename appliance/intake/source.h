@@ -48,6 +48,7 @@ struct Incoming {
   std::optional<RouteNumber> copy_route{};  // for a copy with a provenance, in place of the route of its subject
   std::uint64_t earlier_rows = 0;           // of a followed file: those directly before it that have the same time
   bool is_replay = false;                   // a broker had retained it, so its producer may be long gone
+  bool continues_file = false;              // the rows above it were sent earlier, perhaps under another file id
 };
 
 enum class SourceState : std::uint8_t {

@@ -81,6 +81,7 @@ void SourceLoop::await_open(Nanoseconds deadline) {
 
 void SourceLoop::close() {
   progress_.begin(kKeepAliveBound);
+  intake_->close();
   if (keeper_) {
     keeper_->stop();
     for (bool ended = false; !ended;) ended = keeper_->ended_by(Progress::now() + 1h);

@@ -6,10 +6,25 @@
 #include <utility>
 
 #include "appliance/intake/state/source_ids.h"
+#include "appliance/intake/state/source_state.h"
 #include "appliance/service/config/route_reach.h"
+#include "forwarder/reading/dating_target.h"
 #include "forwarder/settings/environment.h"
 
 namespace holdfast {
+namespace {
+
+std::vector<std::shared_ptr<const PointKeys>> point_keys_for(const Config& config, const SourceConfig& source) {
+  std::vector<std::shared_ptr<const PointKeys>> all;
+  for (const TargetConfig& target : config.targets) {
+    const auto* dating = dynamic_cast<const DatingTarget*>(target.factory.get());
+    auto keys = dating != nullptr ? dating->point_keys() : nullptr;
+    if (keys != nullptr && reaches(config, source, target)) all.push_back(std::move(keys));
+  }
+  return all;
+}
+
+}  // namespace
 
 SourceStarter::SourceStarter(const Config& config, const Custody& custody) : config_(config), custody_(custody) {
   std::vector<std::string> sites = custody.spool->former_sites();
@@ -50,7 +65,11 @@ SpoolGate::Access SourceStarter::access(const SourceConfig& source, Activity* ac
                   config_.spool.limits.max_record_bytes, own_outputs_.at(source.type).get(), activity});
   if (source.id != source.name) rules->source_id = source.id;
   rules->source_name = source.name;
-  rules->readings = {source.time, source.names_files};
+  rules->readings = {source.time, source.names_files, point_keys_for(config_, source), config_.appliance.state_dir,
+                     source_state_name(source.id + "+times")};
+  DueRecord purpose;
+  purpose.key = "saved times";
+  rules->readings.secret = spool.content_digest(purpose).bytes;
   rules->observers = custody_.observers;
   rules->is_from_hub = source.is_from_hub();
   const auto true_time = [times = custody_.times.get()] {

@@ -1,7 +1,11 @@
-// What `check` and `add` ask a target that may put a record's time where its receiver expects that of the reading.
+// What `check`, `add` and the intake ask a target that may put a record's time where its receiver expects that of the
+// reading.
 #pragma once
 
+#include <memory>
+
 #include "crypto/bytes.h"
+#include "forwarder/reading/point_keys.h"
 
 namespace holdfast {
 
@@ -13,6 +17,8 @@ class DatingTarget {
   virtual bool dates(ByteView payload) const = 0;
   // Whether the receiver gets the record's time beside the unchanged payload.
   virtual bool sends_envelopes() const { return false; }
+  // Null unless it writes points.
+  virtual std::shared_ptr<const PointKeys> point_keys() const { return nullptr; }
 };
 
 }  // namespace holdfast

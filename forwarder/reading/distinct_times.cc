@@ -1,22 +1,23 @@
 #include "forwarder/reading/distinct_times.h"
 
 #include <algorithm>
-#include <functional>
-#include <string_view>
-
-#include "crypto/digest.h"
-#include "forwarder/encoding/dropped_file.h"
-#include "spool/record/identity.h"
+#include <array>
 
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kRecentReadings = 4096;
-
 // The last tenth of the millisecond is left for the readings that follow with the same time.
 constexpr std::uint32_t kChecksumRange = 900'000;
+constexpr std::uint64_t kHasEqualRows = 1;  // the owner of such a group's entry
 
-std::uint64_t first_own_digits(bool is_exact, ByteView payload) {
+// The types of digests. They are a part of the saved format.
+constexpr std::uint8_t kGroupKey = 1, kMillisecondKey = 2, kSensorKey = 3, kFileKey = 4, kRowKey = 5, kLaterRowKey = 6;
+
+std::uint64_t file_of_row_number(std::uint64_t row) {
+  return row >> 32U;
+}
+
+std::uint32_t first_own_digits(bool is_exact, ByteView payload) {
   return is_exact ? 0 : crc32c(payload) % kChecksumRange;
 }
 
@@ -26,95 +27,118 @@ std::int64_t own_time_digits(const ReadingFacts& facts, ByteView payload) {
   return static_cast<std::int64_t>((first_own_digits(facts.is_exact, payload) + facts.step) % kMillisecondInNs);
 }
 
-template <typename Value>
-std::pair<Value&, bool> DistinctTimes::RecentMap<Value>::find_or_add(std::uint64_t key) {
-  if (const auto found = newer_.find(key); found != newer_.end()) return {found->second, true};
-  auto node = older_.extract(key);
-  if (newer_.size() >= kRecentReadings) {
-    older_.swap(newer_);
-    newer_.clear();
-  }
-  if (node.empty()) return {newer_[key], false};
-  return {newer_.insert(std::move(node)).position->second, true};
+std::uint64_t reading_digest(std::uint64_t seed, ByteView bytes) {
+  ShortDigestKey key{};
+  store_le(key.data(), seed);
+  return short_digest(key, bytes);
 }
 
-// An equal row of another file is the same reading in another export. One of the same file is another reading.
-std::uint64_t DistinctTimes::take(RecentMap<Owner>& places, std::uint64_t first, std::uint64_t least,
-                                  const Owner& owner) {
-  const auto is_own = [&](const Owner& other) {
-    return other.content == owner.content &&
-           (owner.file == 0 || other.file != owner.file || other.number == owner.number);
+std::uint64_t DistinctTimes::Memory::digest(std::uint8_t type, std::uint64_t first, std::uint64_t second) const {
+  std::array<std::uint8_t, 1 + (2 * sizeof(std::uint64_t))> numbers{type};
+  store_le(numbers.data() + 1, first);
+  store_le(numbers.data() + 1 + sizeof(first), second);
+  return short_digest(secret, numbers) | 1U;
+}
+
+std::uint64_t DistinctTimes::group_key(const Reading& reading, std::uint32_t later_ns) const {
+  return memory_.digest(kGroupKey, reading.series, static_cast<std::uint64_t>(reading.time_ns) + later_ns);
+}
+
+DistinctTimes::Place DistinctTimes::place(const Reading& reading) {
+  TimeTable& table = memory_.table;
+  TimeEntry group{.key = group_key(reading)};
+  const std::optional<TimeEntry> known_group = table.find(group.key);
+  group = known_group.value_or(group);
+  const std::uint64_t file_key =
+      reading.row ? memory_.digest(kFileKey, group.key, file_of_row_number(*reading.row)) : 0;
+  std::optional<TimeEntry> above = reading.row ? table.find(file_key) : std::nullopt;
+  if (!above && (reading.continues_file || reading.earlier_rows > 0)) above = known_group;
+  auto [entry, is_known, key_after_gap] =
+      reading.row ? match_row(reading, *reading.row, above, group) : match_message(reading, group);
+  const std::uint32_t first = first_own_digits(reading.is_exact, reading.payload);
+  if (!is_known || !known_group) {
+    // If the memory is lost, a row must still not take the place of an equal one above it.
+    entry.digits = known_group ? next_digits(reading, group) : first + static_cast<std::uint32_t>(reading.earlier_rows);
+    entry.extra = take_millisecond(reading);
+    group.digits = entry.digits;
+    group.extra = memory_.crashes;
+  }
+  table.put(entry);
+  if (key_after_gap != 0 && above && entry.digits != above->digits + 1)
+    table.put({key_after_gap, entry.owner, entry.digits, entry.extra});
+  if (reading.row) {
+    const TimeEntry file{.key = file_key, .digits = entry.digits};
+    table.put(file);
+    memory_.last_row = {entry, file, group};
+  }
+  table.put(group);
+  constexpr auto kRange = static_cast<std::uint64_t>(kMillisecondInNs);
+  return {(entry.digits + kRange - first) % kRange, entry.extra};
+}
+
+DistinctTimes::Match DistinctTimes::match_message(const Reading& reading, const TimeEntry& group) const {
+  const TimeEntry fresh{.key = memory_.digest(kSensorKey, group.key, reading.sensor),
+                        .owner = memory_.digest(kRowKey, group.key, reading_digest(0, reading.payload))};
+  const std::optional<TimeEntry> previous = memory_.table.find(fresh.key);
+  return previous && previous->owner == fresh.owner && !reading.is_event ? Match{*previous, true} : Match{fresh};
+}
+
+// The first row with a content is found by that content, and each later one also by the row above it.
+DistinctTimes::Match DistinctTimes::match_row(const Reading& reading, std::uint64_t row,
+                                              const std::optional<TimeEntry>& above, TimeEntry& group) const {
+  const auto match = [row](std::uint64_t key, const std::optional<TimeEntry>& equal, bool may_be_copy) {
+    const bool is_known =
+        equal && (equal->owner == row || (may_be_copy && file_of_row_number(equal->owner) != file_of_row_number(row)));
+    return is_known ? Match{{key, row, equal->digits, equal->extra}, true} : Match{{key, row}};
   };
-  const auto [start, is_taken] = places.find_or_add(first + least);
-  if (!is_taken || is_own(start)) {
-    start = owner;
-    return least;
-  }
-  // Without this shortcut, the work for readings with one time would grow with the square of their number.
-  const bool continues = start.file == owner.file && owner.number > start.number;
-  std::uint64_t distance = (continues ? start.furthest : 0) + 1;
-  for (;; ++distance) {
-    const auto [other, is_known] = places.find_or_add(first + least + distance);
-    if (is_known && !is_own(other)) continue;
-    other = owner;
-    break;
-  }
-  if (const auto [again, is_known] = places.find_or_add(first + least); is_known && again.file == owner.file)
-    again.furthest = std::max(again.furthest, distance);
-  return least + distance;
+  const std::uint64_t key = memory_.digest(kRowKey, group.key, reading_digest(0, reading.payload));
+  const std::uint64_t later_key = memory_.digest(kLaterRowKey, key, above ? above->digits + 1 : 0);
+  const std::optional<TimeEntry> equal = memory_.table.find(key);
+  if (!equal) return {{key, row}, false, later_key};
+  // Among equal rows, such as sales, one more does not show that its file begins inside an earlier export.
+  const bool may_begin_copy =
+      group.owner != kHasEqualRows || equal->digits == first_own_digits(reading.is_exact, reading.payload);
+  Match found = match(key, equal, above ? equal->digits == above->digits + 1 : may_begin_copy);
+  if (!found.is_known) found = match(later_key, memory_.table.find(later_key), true);
+  if (!found.is_known) group.owner = kHasEqualRows;
+  return found;
 }
 
-DistinctTimes::Reading DistinctTimes::reading_of(const Envelope& envelope, std::uint64_t series, std::int64_t time_ns) {
-  Reading reading{
-      .series = series, .time_ns = time_ns, .payload = envelope.payload, .number = envelope.origin.sequence};
-  if (find_header(envelope, kLineHeader)) {
-    // A row's id begins with that of its file.
-    const std::string_view id = find_header(envelope, kIdempotencyKeyHeader).value_or("");
-    reading.file = std::hash<std::string_view>()(id.substr(0, id.find('-'))) | 1U;
+std::uint32_t DistinctTimes::next_digits(const Reading& reading, const TimeEntry& group) {
+  std::uint32_t digits = group.digits + 1 + (group.extra != memory_.crashes ? kDigitsSkippedAfterCrash : 0);
+  // The result is a time that another exact reading may state.
+  if (reading.is_exact) {
+    while (memory_.table.find(group_key(reading, digits))) ++digits;
+    memory_.table.put({.key = group_key(reading, digits), .extra = memory_.crashes});
   }
-  return reading;
+  memory_.unsynced_digits += digits - group.digits;
+  memory_.has_equal_times = true;
+  return digits;
 }
 
-void DistinctTimes::place_once(std::uint64_t record, const Reading& reading, ReadingFacts& facts) {
-  const auto [step, is_known] = steps_.find_or_add(record);
-  if (!is_known) {
-    // A refill repeats a series from an earlier message on, which must not follow its own successors.
-    Previous& previous = previous_.find_or_add(reading.file != 0 ? reading.file : reading.series).first;
-    if (reading.number < previous.number) previous = {};
-    place(reading, facts);
-    step = facts.step;
+// P4. A millisecond's entry says how many of the next ones are taken too, so that a search seldom has two steps.
+std::uint32_t DistinctTimes::take_millisecond(const Reading& reading) {
+  TimeTable& table = memory_.table;
+  const auto millisecond_key = [this](std::int64_t millisecond) {
+    return memory_.digest(kMillisecondKey, 0, static_cast<std::uint64_t>(millisecond));
+  };
+  const std::int64_t own_ms = reading.time_ns / kMillisecondInNs;
+  const std::uint64_t own_key = millisecond_key(own_ms);
+  std::int64_t free_ms = own_ms + static_cast<std::int64_t>(reading.earlier_rows);
+  if (const std::optional<TimeEntry> own = table.find(own_key)) free_ms = std::max(free_ms, own_ms + own->digits + 1);
+  if (free_ms != own_ms) {
+    if (own_ms >= taken_from_ms_ && own_ms <= taken_until_ms_) {
+      free_ms = std::max(free_ms, taken_until_ms_ + 1);
+    } else {
+      taken_from_ms_ = own_ms;
+    }
+    while (table.find(millisecond_key(free_ms))) ++free_ms;
+    taken_until_ms_ = free_ms;
+    table.put({.key = millisecond_key(free_ms)});
   }
-  facts.step = step;
-}
-
-void DistinctTimes::place(const Reading& reading, ReadingFacts& facts) {
-  constexpr std::uint64_t kSpread = 0x9e37'79b9'7f4a'7c15;  // keeps the places of different series far apart
-  const bool is_row = reading.file != 0;
-  const std::uint64_t content = std::hash<std::string_view>()(as_text(reading.payload)) + reading.series;
-  const Owner owner{reading.is_event ? content + (reading.number * kSpread) : content, reading.file, reading.number};
-  const auto [previous, is_known] = previous_.find_or_add(is_row ? reading.file : reading.series);
-  const bool has_same_time = is_known && previous.time_ns == reading.time_ns;
-  if (has_same_time && !is_row && previous.content == owner.content) {
-    facts.step = previous.step;
-    facts.shift_ms = previous.shift_ms;
-    return;
-  }
-  const std::uint64_t first = first_own_digits(facts.is_exact, reading.payload);
-  const std::uint64_t unseen_rows = has_same_time ? previous.unseen_rows : reading.earlier_rows;
-  const bool follows = has_same_time && !is_row;
-  const auto time = static_cast<std::uint64_t>(reading.time_ns);
-  std::uint64_t least = follows ? std::max(first, previous.digits + 1) : first;
-  // Rows count on from the checksum of the first, so that two groups with one time seldom meet. If an earlier run has
-  // read that row, any checksum is possible.
-  if (is_row && has_same_time) {
-    least = previous.digits + 1;
-  } else if (unseen_rows > 0) {
-    least = (facts.is_exact ? 0 : kChecksumRange) + unseen_rows;
-  }
-  const std::uint64_t digits = take(points_, (reading.series * kSpread) + time, least, owner);
-  facts.step = (digits + kMillisecondInNs - first) % kMillisecondInNs;
-  facts.shift_ms = take(milliseconds_, time / kMillisecondInNs, follows ? previous.shift_ms + 1 : unseen_rows, owner);
-  previous = {reading.time_ns, owner.content, facts.step, facts.shift_ms, digits, unseen_rows, reading.number};
+  const auto shift = static_cast<std::uint32_t>(free_ms - own_ms);
+  table.put({.key = own_key, .digits = shift});
+  return shift;
 }
 
 }  // namespace holdfast

@@ -1,71 +1,78 @@
-// Keeps readings apart that state the same time (P2 to P4 in RULES.md). It remembers at least the last 4,096 readings,
-// in about 2 MiB. Threads: one.
+// Gives the readings of one source that state the same time different digits (P2 to P4 in RULES.md). A *group* is the
+// readings of one series and time. appliance/intake/saved_times.h carries the memory across restarts. Threads: one.
 #pragma once
 
 #include <cstdint>
-#include <unordered_map>
-#include <utility>
+#include <optional>
+#include <vector>
 
-#include "crypto/bytes.h"
-#include "spool/record/envelope.h"
+#include "crypto/digest.h"
+#include "forwarder/reading/time_table.h"
+#include "spool/record/reading_facts.h"
 
 namespace holdfast {
 
 inline constexpr std::int64_t kMillisecondInNs = 1'000'000;
+// Added to a `step` that no target may replace (P6). It does not change the digits, also not in release 0.8.0.
+inline constexpr std::uint64_t kFinalStep = kMillisecondInNs;
 
 // The nanoseconds that a point adds to a reading's own time. They are less than a millisecond.
 std::int64_t own_time_digits(const ReadingFacts& facts, ByteView payload);
 
+// A hash that is the same in every run and release, so that it can be saved.
+std::uint64_t reading_digest(std::uint64_t seed, ByteView bytes);
+
 class DistinctTimes {
  public:
+  // After a crash, each group leaves out so many digits. Fewer may be in use without being on the disk.
+  static constexpr std::uint32_t kDigitsSkippedAfterCrash = 1024;
+
   struct Reading {
-    std::uint64_t series = 0;  // a hash of what sets its points apart from others, such as its subject
+    std::uint64_t series = 0;  // a digest of what sets its points apart at every target, such as its subject
+    std::uint64_t sensor = 0;  // a digest of what tells the senders of one series apart
     std::int64_t time_ns = 0;
-    ByteView payload;
-    std::uint64_t file = 0;          // for a row: a hash that differs for each file and each export, and is never 0
-    std::uint64_t number = 0;        // rises in the file or the source, and stays the same if a reading comes again
-    std::uint64_t earlier_rows = 0;  // with this time, directly before it in its file
-    bool is_event = false;           // a message that is another reading, even if it equals an earlier one
+    bool is_exact = false;
+    ByteView payload{};
+    std::optional<std::uint64_t> row{};  // its origin's sequence, whose upper half differs for each file and export
+    std::uint64_t earlier_rows = 0;      // with this time, directly before it in its file
+    bool continues_file = false;         // it has grown, so its rows are no copies of earlier ones
+    bool is_event = false;               // a message that is another reading, even if it equals the previous one
+  };
+  struct Place {
+    std::uint64_t step = 0, shift_ms = 0;  // as in ReadingFacts, but without kFinalStep
+    bool operator==(const Place&) const = default;
+  };
+  struct Memory {
+    TimeTable table;
+    ShortDigestKey secret{};  // keys its digests, which would otherwise reveal short payloads and times
+    std::uint32_t crashes = 0;
+    // For the caller that saves it, and resets these.
+    std::uint64_t unsynced_digits = 0;  // by which the groups have advanced, in all
+    bool has_equal_times = false;       // a group has advanced
+    std::vector<TimeEntry> last_row;    // the entries of the latest row, whose group the next row may continue
+
+    std::uint64_t digest(std::uint8_t type, std::uint64_t first, std::uint64_t second) const;  // never 0
   };
 
-  // Lacks only `earlier_rows` and `is_event`.
-  static Reading reading_of(const Envelope& envelope, std::uint64_t series, std::int64_t time_ns);
-
-  // Sets `step` and `shift_ms`, and needs `is_exact`.
-  void place(const Reading& reading, ReadingFacts& facts);
-  // For a record that may come again after others. `record` is a hash that identifies it. Sets only `step`.
-  void place_once(std::uint64_t record, const Reading& reading, ReadingFacts& facts);
+  Place place(const Reading& reading);
+  Memory& memory() { return memory_; }
 
  private:
-  // Forgets the older half of its entries when it is full.
-  template <typename Value>
-  class RecentMap {
-   public:
-    // The entry stays valid during the next 4,096 calls.
-    std::pair<Value&, bool> find_or_add(std::uint64_t key);
-
-   private:
-    std::unordered_map<std::uint64_t, Value> newer_, older_;
+  // The reading's entry, if it has come before. Otherwise only the key and owner of a new one.
+  struct Match {
+    TimeEntry entry;
+    bool is_known = false;
+    std::uint64_t key_after_gap = 0;  // finds a new row whose digits do not directly follow those above it
   };
+  std::uint64_t group_key(const Reading& reading, std::uint32_t later_ns = 0) const;
+  Match match_message(const Reading& reading, const TimeEntry& group) const;
+  Match match_row(const Reading& reading, std::uint64_t row, const std::optional<TimeEntry>& above,
+                  TimeEntry& group) const;
+  std::uint32_t next_digits(const Reading& reading, const TimeEntry& group);
+  std::uint32_t take_millisecond(const Reading& reading);
 
-  struct Owner {
-    std::uint64_t content = 0, file = 0, number = 0;
-    std::uint64_t furthest = 0;  // of the places after this one, the last that its file has taken
-  };
-  struct Previous {
-    std::int64_t time_ns = 0;
-    std::uint64_t content = 0, step = 0, shift_ms = 0;
-    std::uint64_t digits = 0;
-    std::uint64_t unseen_rows = 0;  // with that time, which an earlier run has read
-    std::uint64_t number = 0;
-  };
-
-  // Returns the distance from `first` to a place that is free or the reading's own, at least `least`.
-  static std::uint64_t take(RecentMap<Owner>& places, std::uint64_t first, std::uint64_t least, const Owner& owner);
-
-  RecentMap<Owner> points_, milliseconds_;
-  RecentMap<Previous> previous_;
-  RecentMap<std::uint64_t> steps_;  // by record
+  Memory memory_;
+  std::int64_t taken_from_ms_ = 0, taken_until_ms_ = -1;  // none between these is free
 };
 
 }  // namespace holdfast

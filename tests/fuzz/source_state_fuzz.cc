@@ -3,6 +3,7 @@
 // after it.
 #include "appliance/intake/state/source_state.h"
 
+#include "appliance/intake/saved_times.h"
 #include "appliance/intake/sources/directory/drop/claim_subjects.h"
 #include "appliance/intake/sources/directory/files/unstored_claims.h"
 #include "appliance/intake/sources/mqtt/listener/listener_sessions.h"
@@ -11,6 +12,7 @@
 #include "appliance/intake/state/source_ids.h"
 #include "crypto/digest.h"
 #include "spool/base/check.h"
+#include "spool/fs/state_frame.h"
 #include "tests/fuzz/fuzz_case.h"
 #include "tests/support/sim/simulated_file_system.h"
 
@@ -94,6 +96,24 @@ void start_renamed(std::string_view text) {
   CHECK(!subjects.of("a").empty() && subjects.of("b") == "new");
 }
 
+// The input is the body of a frame of saved times, and may be followed by itself as a torn end.
+void start_times(ByteView body) {
+  Bytes bytes = encode_state_frame("HFE1", body);
+  if (body.size() % 2 == 0) bytes.insert(bytes.end(), body.begin(), body.end());
+  SimulatedFileSystem files;
+  files.plant("times", bytes);
+  const auto run = [&](std::string_view payload) {
+    DistinctTimes times;
+    SavedTimes saved(files, "times", times.memory());
+    const DistinctTimes::Place place = times.place({.payload = as_bytes(payload)});
+    saved.save_before_commit();
+    saved.close();
+    return place;
+  };
+  const DistinctTimes::Place first = run("open");
+  CHECK(run("open") == first);
+}
+
 }  // namespace
 }  // namespace holdfast
 
@@ -114,6 +134,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     (is_subscriber ? start_subscriber : start_listener)(file);
   }
   start_directory(bytes);
+  start_times(ByteView(data, size));
   start_renamed(as_text(ByteView(data, size)));
   return 0;
 }

@@ -9,7 +9,9 @@
 #include "forwarder/clients/points/point_payload.h"
 #include "forwarder/clients/points/point_text.h"
 #include "forwarder/clients/points/point_time_key.h"
+#include "forwarder/reading/decoded_payload.h"
 #include "forwarder/reading/origin.h"
+#include "forwarder/reading/point_keys.h"
 #include "forwarder/reading/source_time.h"
 #include "forwarder/reading/value_source.h"
 #include "forwarder/settings/config_table.h"
@@ -77,7 +79,7 @@ class PointValues {
   std::vector<const char*> used_;
 };
 
-class JsonPoints final : public PointEncoder {
+class JsonPoints final : public PointEncoder, public PointKeys {
  public:
   JsonPoints(ConfigTable& target, std::string site) : site_(std::move(site)) {
     ConfigTable::Pairs tags{{"site", "site"}, {"subject", "subject"}};
@@ -113,14 +115,10 @@ class JsonPoints final : public PointEncoder {
     PointValues values(reading);
     std::string point;
     point.reserve(payload.size() + kUsualSeriesAndTime);
-    append_point_name(point, measurement_ ? values.get(*measurement_, WordSpelling::subject) : measurement_name_,
-                      PointName::measurement);
+    append_measurement(values, point);
     if (measurement_ && point.empty())
       return rejected(Reason::field_missing, "the point has no measurement: " + values.explain_missing(*measurement_));
-    for (const Tag& tag : tags_) {
-      const std::string_view value = values.get(tag.source);
-      if (!value.empty()) append_point_name(point.append(tag.text), value, PointName::key);
-    }
+    append_tags(values, point);
     const std::vector<std::string> with_origin = append_origin(reading, point);
     auto time = time_key_ ? read_time_of(*time_key_, *delivery.record, values, point)
                           : times_.of_record(*delivery.record, point);
@@ -134,6 +132,27 @@ class JsonPoints final : public PointEncoder {
     const ByteView bytes = as_bytes(point.append(end.data(), static_cast<std::size_t>(last + 1 - end.data())));
     out.insert(out.end(), bytes.data(), bytes.data() + bytes.size());
     return std::nullopt;
+  }
+
+  Values values_of(const Envelope& message, std::string_view site) const override {
+    const bool has_own_time = message.reading.has_own_time || message.reading.lacks_time;
+    if (has_own_time ? !times_.divides_subjects() : !time_key_) return {};
+    std::optional<Bytes> payload = query_as_json(message);
+    if (!payload && !payload_encoding(message).empty()) payload = decoded_payload(message).value_or(Bytes());
+    std::optional<Envelope> decoded;
+    if (payload) decoded.emplace(message).payload = *std::move(payload);
+    const Reading reading(decoded ? *decoded : message, site);
+    if (!takes(message, reading.envelope.payload)) return {};
+    PointValues values(reading);
+    Values found;
+    if (times_.divides_subjects()) {
+      append_measurement(values, found.series);
+      append_tags(values, found.series);
+      append_origin(reading, found.series);
+    }
+    if (std::string text; time_key_ && append_time_text(values, text) == nullptr)
+      found.time = time_key_->read_at_intake(message, text);
+    return found;
   }
 
  private:
@@ -152,6 +171,18 @@ class JsonPoints final : public PointEncoder {
     append_point_name(tag.text, name, PointName::key);
     tag.text += '=';
     tag_names_.push_back(name);
+  }
+
+  void append_measurement(PointValues& values, std::string& point) const {
+    append_point_name(point, measurement_ ? values.get(*measurement_, WordSpelling::subject) : measurement_name_,
+                      PointName::measurement);
+  }
+
+  void append_tags(PointValues& values, std::string& point) const {
+    for (const Tag& tag : tags_) {
+      const std::string_view value = values.get(tag.source);
+      if (!value.empty()) append_point_name(point.append(tag.text), value, PointName::key);
+    }
   }
 
   // Returns the names of all tags if it has added some.
@@ -184,15 +215,21 @@ class JsonPoints final : public PointEncoder {
     if (!time_.empty()) time_key_.emplace(std::move(syntax));
   }
 
+  // Returns the first source that has no value, if there is one.
+  const ValueSource* append_time_text(PointValues& values, std::string& text) const {
+    for (const ValueSource& source : time_) {
+      const std::string_view part = values.get(source);
+      if (part.empty()) return &source;
+      text.append(part).push_back(' ');
+    }
+    return nullptr;
+  }
+
   std::variant<std::int64_t, Outcome> read_time_of(const PointTimeKey& key, const DueRecord& record,
                                                    PointValues& values, std::string_view series) const {
     std::string text;
-    for (const ValueSource& source : time_) {
-      const std::string_view part = values.get(source);
-      if (part.empty())
-        return rejected(Reason::field_missing, "the point has no time: " + values.explain_missing(source));
-      text.append(part).push_back(' ');
-    }
+    if (const ValueSource* missing = append_time_text(values, text))
+      return rejected(Reason::field_missing, "the point has no time: " + values.explain_missing(*missing));
     return key.read(record, text, series, times_);
   }
 

@@ -42,4 +42,11 @@ std::variant<std::int64_t, Outcome> PointTimeKey::read(const DueRecord& record, 
   return facts.is_marked ? times.with_digits(record, time_ns, time->is_exact, series) : time_ns;
 }
 
+std::optional<PointKeyTime> PointTimeKey::read_at_intake(const Envelope& message, std::string_view text) const {
+  const std::int64_t timestamp = timestamp_of(message);
+  const Result<OwnTime> time = read_own_time(syntax_, text, timestamp);
+  if (!time || !time->has_clock()) return std::nullopt;
+  return PointKeyTime{time->nearest_to(timestamp), time->is_exact};
+}
+
 }  // namespace holdfast

@@ -36,6 +36,9 @@ class HttpTargetFactory final : public TargetFactory, public RepeatsRequests, pu
     return options_.add_time && options_.add_time->carries_origin(Envelope(), payload);
   }
   bool sends_envelopes() const override { return options_.body == HttpBody::envelope; }
+  std::shared_ptr<const PointKeys> point_keys() const override {
+    return std::dynamic_pointer_cast<const PointKeys>(options_.points);
+  }
 
   const HttpTargetOptions& options() const { return options_; }
   const std::string& verify_url() const { return verify_url_; }

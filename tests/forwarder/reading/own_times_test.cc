@@ -138,15 +138,27 @@ class DistinctReadings : public testing::Test {
   };
 
   Placed place(std::string_view payload, std::uint64_t file = 0, bool is_exact = false, std::uint64_t earlier = 0) {
-    ReadingFacts facts{.is_exact = is_exact};
-    times_.place({1, kReceived, as_bytes(payload), file, ++number_, earlier}, facts);
-    return {own_time_digits(facts, as_bytes(payload)), facts.shift_ms};
+    DistinctTimes::Reading reading = next;
+    reading.is_exact = is_exact;
+    reading.payload = as_bytes(payload);
+    reading.earlier_rows = earlier;
+    if (file != 0) reading.row = (file << 32U) + ++line;
+    const DistinctTimes::Place found = times_.place(reading);
+    return {own_time_digits({.is_exact = is_exact, .step = found.step}, reading.payload), found.shift_ms};
   }
-  void restart() { times_ = {}; }
+  // Adds the digits of rows whose payloads are the letters of `rows`.
+  void read_file(std::uint64_t file, std::string_view rows) {
+    for (const char row : rows) points.insert(place({&row, 1}, file).digits);
+  }
+  // tests/appliance/intake/saved_times_test.cc has the restarts that keep it.
+  void lose_memory() { times_ = {}; }
+
+  DistinctTimes::Reading next{.series = 1, .time_ns = kReceived};
+  std::uint64_t line = 0;
+  std::set<std::int64_t> points;
 
  private:
   DistinctTimes times_;
-  std::uint64_t number_ = 0;
 };
 
 TEST_F(DistinctReadings, MessagesWithOneTime_KeepTheirOrder_AndARepeatIsTheSame) {
@@ -155,12 +167,12 @@ TEST_F(DistinctReadings, MessagesWithOneTime_KeepTheirOrder_AndARepeatIsTheSame)
   EXPECT_EQ(place("ON"), first);
   Placed previous = first;
   for (const char* payload : {"OFF", "ON", "OFF", "ON"}) {
-    const Placed next = place(payload);
-    EXPECT_GT(next.digits, previous.digits);
-    EXPECT_GT(next.shift_ms, previous.shift_ms);
-    previous = next;
+    const Placed later = place(payload);
+    EXPECT_GT(later.digits, previous.digits);
+    EXPECT_GT(later.shift_ms, previous.shift_ms);
+    previous = later;
   }
-  restart();
+  lose_memory();
   EXPECT_EQ(place("ON"), first);
 }
 
@@ -173,7 +185,7 @@ TEST_F(DistinctReadings, RowsWithOneTime_AllDiffer_AndAnotherExportIsTheSame) {
       for (std::size_t row = 0; row < kRows; ++row) rows.push_back(place(std::to_string(row / 2), file, is_exact));
       return rows;
     };
-    restart();
+    lose_memory();
     const std::vector<Placed> rows = read_export(1);
     std::set<std::int64_t> digits, shifts;
     for (const Placed& row : rows) {
@@ -184,45 +196,106 @@ TEST_F(DistinctReadings, RowsWithOneTime_AllDiffer_AndAnotherExportIsTheSame) {
     EXPECT_EQ(shifts.size(), kRows);
     EXPECT_TRUE(!is_exact || rows.front().digits == 0);
     EXPECT_TRUE(read_export(2) == rows);
-    restart();
+    lose_memory();
     EXPECT_TRUE(read_export(3) == rows);
   }
 }
 
-TEST_F(DistinctReadings, RowsWithOneTime_KeepTheirOrder_AlsoAcrossARestart) {
-  for (const bool is_exact : {false, true}) {
-    restart();
-    std::int64_t previous = -1;
-    for (std::uint64_t row = 0; row < 60; ++row) {
-      if (row % 20 == 19) restart();
-      const std::int64_t digits = place(std::to_string(row % 7), 1, is_exact, row).digits;
-      EXPECT_GT(digits, previous) << row;
-      previous = digits;
-    }
+TEST_F(DistinctReadings, SensorsOfOneSeries_EachRepeatTheirOwnReading) {
+  const auto poll = [&](std::uint64_t sensor) {
+    next.sensor = sensor;
+    return place(std::to_string(sensor));
+  };
+  const Placed first = poll(1), second = poll(2);
+  EXPECT_GT(second.digits, first.digits);
+  EXPECT_EQ(poll(1), first);
+  EXPECT_EQ(poll(2), second);
+}
+
+TEST_F(DistinctReadings, RowsOfOneDate_KeepTheirOrder_BetweenThoseOfAnother) {
+  std::int64_t previous = -1;
+  for (int row = 0; row < 60; ++row) {
+    next.time_ns = kReceived - (row * kMillisecondInNs * 1000) - kMillisecondInNs;
+    place("late", 1);
+    next.time_ns = kReceived;
+    const std::int64_t digits = place(std::to_string(row % 7), 1).digits;
+    EXPECT_GT(digits, previous) << row;
+    previous = digits;
+  }
+}
+
+TEST_F(DistinctReadings, ExportThatBeginsInsideAnother_AddsOnlyItsNewRows) {
+  read_file(1, "abcdef");
+  read_file(2, "defghi");
+  read_file(3, "hijk");
+  read_file(4, "abcdefghijk");
+  EXPECT_EQ(points.size(), 11U);
+}
+
+TEST_F(DistinctReadings, FilesThatDivideADaysEqualRows_KeepThemAll) {
+  read_file(1, "abbcab");
+  read_file(2, "cabba");
+  read_file(3, "bcab");
+  EXPECT_EQ(points.size(), 15U);
+  read_file(4, "cabba");
+  EXPECT_EQ(points.size(), 15U) << "another export of the second";
+  next.continues_file = true;
+  read_file(5, "ab");
+  read_file(6, "ab");
+  EXPECT_EQ(points.size(), 19U) << "a kept file has a new id whenever it grows";
+}
+
+TEST_F(DistinctReadings, RowsThatAreReadAgain_NeverTakeThePlaceOfAnEqualOne) {
+  read_file(1, "abab");
+  line = 0;
+  read_file(1, "abab");
+  EXPECT_EQ(points.size(), 4U);
+  line = 2;
+  read_file(1, "ab");
+  const std::size_t before = points.size();
+  read_file(1, "abab");
+  EXPECT_EQ(points.size(), before + 4);
+}
+
+TEST_F(DistinctReadings, ExactReading_GivesWayToOneThatWasMovedToItsTime) {
+  EXPECT_EQ(place("a", 0, true).digits, 0);
+  EXPECT_EQ(place("b", 0, true).digits, 1);
+  ++next.time_ns;
+  EXPECT_EQ(place("c", 0, true).digits, 1);
+  --next.time_ns;
+  EXPECT_EQ(place("d", 0, true).digits, 3);
+}
+
+TEST_F(DistinctReadings, ReadingsOfNeighbouringMilliseconds_EachGetTheirOwn) {
+  std::set<std::uint64_t> milliseconds;
+  for (std::uint64_t count = 0; count < 3000; ++count) {
+    const std::uint64_t own = (count / 3) + (count % 2);
+    next.time_ns = kReceived + (static_cast<std::int64_t>(own) * kMillisecondInNs);
+    EXPECT_TRUE(milliseconds.insert(own + place(std::to_string(count)).shift_ms).second) << count;
   }
 }
 
 TEST_F(DistinctReadings, RowsOfOneDate_AllDiffer_BeyondTheMemory) {
-  constexpr std::size_t kRows = 30'000;
+  constexpr std::size_t kRows = 60'000;
   std::set<std::int64_t> digits;
   for (std::size_t row = 0; row < kRows; ++row) digits.insert(place("sale " + std::to_string(row), 1).digits);
   EXPECT_EQ(digits.size(), kRows);
 }
 
-TEST_F(DistinctReadings, FilesWithOneDate_KeepAllRows_AcrossARestart) {
+TEST_F(DistinctReadings, FilesWithOneDate_KeepAllRows_WithoutTheMemory) {
   constexpr std::size_t kRows = 3000;
   std::set<std::int64_t> digits;
   for (const std::uint64_t file : {1U, 3U}) {
-    restart();
+    lose_memory();
     for (std::size_t row = 0; row < kRows; ++row)
       digits.insert(place("sale " + std::to_string((file * kRows) + row), file).digits);
   }
   EXPECT_EQ(digits.size(), 2 * kRows);
 }
 
-TEST_F(DistinctReadings, EqualRowAfterARestart_IsAnotherPoint) {
+TEST_F(DistinctReadings, EqualRow_IsAnotherPoint_AlsoWithoutTheMemory) {
   const Placed first = place("sale", 1);
-  restart();
+  lose_memory();
   const Placed second = place("sale", 1, false, 1);
   EXPECT_NE(second.digits, first.digits);
   EXPECT_NE(second.shift_ms, first.shift_ms);

@@ -9,6 +9,7 @@
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/topic_subject.h"
 #include "forwarder/reading/distinct_times.h"
+#include "forwarder/reading/point_keys.h"
 #include "forwarder/settings/config_table.h"
 #include "forwarder/targets/http/request_builder.h"
 #include "tests/forwarder/delivered.h"
@@ -295,8 +296,11 @@ struct TaggedSensors {
     envelope.reading.has_own_time = true;
     envelope.reading.settings = 7;
     envelope.reading.own_time_ns = 1'761'438'600'000'000'000;
-    intake.place(DistinctTimes::reading_of(envelope, 1, envelope.reading.own_time_ns), envelope.reading);
-    return record;
+    const std::string series = dynamic_cast<const PointKeys&>(*encoder).values_of(envelope, "farm").series;
+    const std::uint64_t sensor = is_at_hub ? 0 : reading_digest(0, as_bytes(series));
+    const std::uint64_t step = intake.place({1, sensor, envelope.reading.own_time_ns, false, envelope.payload}).step;
+    envelope.reading.step = step == 0 ? 0 : step + kFinalStep;
+    return is_at_hub ? relayed_from("van", record) : record;
   }
   auto send(const DueRecord& record) const {
     Bytes out;
@@ -307,7 +311,57 @@ struct TaggedSensors {
   decltype(encoder_of(kKeys)) encoder = encoder_of(kKeys);
   DistinctTimes intake;
   std::uint64_t sequence = 0;
+  bool is_at_hub = false;  // so the intake does not know the keys
 };
+
+TEST(JsonPoints, TaggedSensors_KeepTheirPointsInAReplay_InAnyOrder) {
+  TaggedSensors sensors;
+  std::vector<std::pair<DueRecord, std::int64_t>> sent;
+  for (int count = 0; count < 60; ++count) {
+    const DueRecord record = sensors.accept(fmt::format(R"({{"id":{},"n":{}}})", count % 3, count));
+    sent.emplace(sent.begin(), record, sensors.send(record));
+  }
+  sensors.encoder = encoder_of(TaggedSensors::kKeys);
+  for (auto& [record, time] : sent) {
+    record.envelope.reading.settings = 0;
+    EXPECT_EQ(sensors.send(record), time);
+  }
+}
+
+TEST(JsonPoints, TaggedSensorsOfRelease080_KeepTheDigitsThatItGaveThem) {
+  TaggedSensors sensors;
+  std::int64_t previous[2] = {-1, -1};
+  for (std::size_t count = 0; count < 40; ++count) {
+    DueRecord record = sensors.accept(fmt::format(R"({{"id":{},"n":{}}})", count % 2, count));
+    record.envelope.reading.step %= kFinalStep;
+    std::int64_t& digits = previous[count % 2];
+    digits = std::max(own_time_digits({}, record.envelope.payload), digits + 1);
+    EXPECT_EQ(sensors.send(record) % kMillisecondInNs, digits) << count;
+  }
+}
+
+TEST(JsonPoints, TimeFieldAtAHub_KeepsLargeGroupsApart_AcrossARestart) {
+  std::set<std::int64_t> times;
+  for (std::uint64_t first : {0U, 2000U}) {
+    const auto encoder = encoder_of("{ time = 'field:ts' }");
+    for (std::uint64_t number = first; number < first + 2000; ++number) {
+      const DueRecord record = relayed_from("van", marked(fmt::format(R"({{"ts":1700000000,"n":{}}})", number)));
+      Bytes out;
+      EXPECT_FALSE(encoder->append({&record, "key"}, record.envelope.payload, out).has_value());
+      times.insert(time_in(as_text(out)));
+    }
+  }
+  EXPECT_EQ(times.size(), 4000U);
+}
+
+TEST(JsonPoints, TimeField_GetsTheDigitsThatTheIntakeHasStored) {
+  DueRecord record = marked(R"({"ts":1700000000.000001,"n":1})");
+  const std::string keys = "{ time = 'field:ts' }";
+  const PointKeyTime exact{1'700'000'000'000'001'000, true};
+  EXPECT_TRUE(dynamic_cast<const PointKeys&>(*encoder_of(keys)).values_of(record.envelope, "farm").time == exact);
+  record.envelope.reading.step = kFinalStep + 7;
+  EXPECT_EQ(time_in(point_of(record, keys)), exact.ns + 7);
+}
 
 TEST(JsonPoints, TaggedSensors_KeepTheirOrder_WhateverTheirOrigin) {
   TaggedSensors sensors;
@@ -338,15 +392,18 @@ TEST(JsonPoints, TaggedSensors_KeepTheirPointsInALateRefill) {
 }
 
 TEST(JsonPoints, SensorsThatATagTellsApart_RepeatNoPoint_AndKeepTheirOrder) {
-  TaggedSensors sensors;
-  const auto time_of = [&](std::string_view payload) { return sensors.send(sensors.accept(payload)); };
-  const auto poll = [&] { return std::pair{time_of(R"({"id":1,"on":1})"), time_of(R"({"id":2,"on":1})")}; };
-  const auto first = poll();
-  EXPECT_EQ(poll(), first);
-  EXPECT_EQ(first.first / 1'000'000, 1'761'438'600'000);
-  const auto off = time_of(R"({"id":1,"on":0})");
-  EXPECT_GT(off, first.first);
-  EXPECT_GT(poll().first, off);
+  for (const bool is_at_hub : {false, true}) {
+    TaggedSensors sensors;
+    sensors.is_at_hub = is_at_hub;
+    const auto time_of = [&](std::string_view payload) { return sensors.send(sensors.accept(payload)); };
+    const auto poll = [&] { return std::pair{time_of(R"({"id":1,"on":1})"), time_of(R"({"id":2,"on":1})")}; };
+    const auto first = poll();
+    EXPECT_EQ(poll(), first);
+    EXPECT_EQ(first.first / 1'000'000, 1'761'438'600'000);
+    const auto off = time_of(R"({"id":1,"on":0})");
+    EXPECT_GT(off, first.first);
+    EXPECT_GT(poll().first, off);
+  }
 }
 
 TEST(JsonPoints, RecordThatNamesItsFile_HasThatTagOnce) {

@@ -18,6 +18,7 @@
 #include "appliance/service/status/source_notes.h"
 #include "forwarder/encoding/file_content.h"
 #include "forwarder/producer_request.h"
+#include "forwarder/reading/distinct_times.h"
 #include "forwarder/reading/source_time.h"
 #include "forwarder/settings/config_table.h"
 #include "tests/support/document.h"
