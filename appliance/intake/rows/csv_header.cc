@@ -279,12 +279,12 @@ class CsvHeaderSearch {
       const bool follows_table =
           has_earlier && std::count_if(shapes.begin(), header, std::mem_fn(&CsvShape::is_reading)) >= 2;
       const std::uint64_t from = first_row_line(*header);
-      if (shapes.back().line < from && is_widest && !follows_table)
+      if (shapes.back().line < from && is_widest && !follows_table && !lies_among_rows(*header))
         names_without_rows_ = std::max(names_without_rows_, header->filled);
       if (is_widest) heading_end = from;
       const auto is_row = [&](const CsvShape& one) { return one.line >= from && one.width > 0; };
       const auto row = std::find_if(header, shapes.end(), is_row);
-      if (row == shapes.end() || !row->has_measurement()) continue;
+      if (row == shapes.end() || !row->has_measurement() || have_other_delimiter({row, shapes.end()})) continue;
       // Below a line of text, a row that is mostly text makes a table of text.
       if (from > data_line_after(*header) && !row->is_like_row() && 2 * row->measurements <= row->filled &&
           (header + 1)->cells != header->cells)
@@ -307,6 +307,35 @@ class CsvHeaderSearch {
         (last.has_measurement() && before.has_measurement()) || (last.filled >= 2 && last.filled == before.filled);
     saw_rows_ = saw_rows_ || (alike && last.line >= heading_end) ||
                 std::ranges::count_if(shapes, &CsvShape::is_like_row) >= 2 || last.line > kCsvHeaderSearchLines;
+  }
+
+  // Whether another delimiter finds a row below the line, or two readings above it. It then awaits no rows of its own.
+  bool lies_among_rows(const CsvShape& line) const {
+    return std::ranges::any_of(delimiters_, [&](char delimiter) {
+      if (delimiter == line.delimiter) return false;
+      const std::vector<CsvShape> shapes = shapes_of(delimiter);
+      const auto is_below = [&](const CsvShape& one) { return one.line > line.line && one.has_measurement(); };
+      return std::ranges::any_of(shapes, [&](const CsvShape& one) { return is_below(one) && one.width >= 2; }) ||
+             std::ranges::count_if(shapes, &CsvShape::is_reading) >= 2;
+    });
+  }
+
+  // Whether most of the rows with which `lines` begin are not split, or are split inside a value as "10:00;1,5" is by
+  // the comma. The line above them is then a remark or a title. A row with only a time shows nothing.
+  bool have_other_delimiter(std::span<const CsvShape> lines) const {
+    int excess = 0;
+    for (const CsvShape& row : lines) {
+      if (!row.has_measurement()) break;
+      const std::string_view first = row.cells.front();
+      if (row.delimited >= 2) {
+        const bool has_rival = best_.header.filled > 0 && best_.header.delimiter != row.delimiter;
+        excess += has_rival && first.find(best_.header.delimiter) != std::string_view::npos ? 1 : -1;
+      } else if (const std::size_t last = first.find_last_of("\t;,| "); last != std::string_view::npos) {
+        const bool has_only_spaces = first.find_first_of("\t;,|") == std::string_view::npos;
+        if (!has_only_spaces || parse_csv_number(first.substr(last + 1), '.')) ++excess;
+      }
+    }
+    return excess > 0;
   }
 
   // "Station,Mill" and "Range,50" have the shape of a table. Titles are not sent, so each line that may be a row must

@@ -114,6 +114,30 @@ TEST(CsvDelimiter, FirstRowWithOnlyATime_LeavesTheChoiceToTheNext) {
       joined({R"(2 {"t":"10:00","a":null,"note; b":"started; ok"})", R"(3 {"t":"10:15","a":1.5,"note; b":"ok"})"}));
 }
 
+TEST(CsvDelimiter, RemarkOrTitleWithAnotherDelimiter_IsNoHeader) {
+  struct Case {
+    std::string header, row, remark;
+  };
+  const std::vector<Case> cases{{"time,level\n", "10:00,1.5\n", "sensor replaced; new one is S2\n"},
+                                {"time,level\n", "10:00,1.5\n", "sensor\treplaced\tby\tS2\n"},
+                                {"time;level\n", "10:00;1.5\n", "sensor replaced, new one, S2\n"},
+                                {"time;level\n", "10:00;1,5\n", "sensor replaced, new one, S2\n"}};
+  for (const auto& [header, row, remark] : cases) {
+    for (const std::size_t above : {0U, 1U, 30U}) {
+      std::string expected;
+      for (std::size_t line = 2; line <= above + 3; ++line)
+        if (line != above + 2) expected.append(std::to_string(line)) += " {\"time\":\"10:00\",\"level\":1.5}\n";
+      EXPECT_EQ(rows_of(std::string(header).append(times(above, row)).append(remark).append(row)), expected) << remark;
+    }
+    EXPECT_EQ(rows_of(std::string(remark).append(header).append(row)), joined({R"(3 {"time":"10:00","level":1.5})"}));
+  }
+  for (const char* text : {"n,v\n1.5,2.5\na; b; c\n3.5,4.5\n", "n,v\n1.5,2.5\n3.5,4.5\na; b; c\n"})
+    EXPECT_TRUE(rows_of(text, {}, false).ends_with("\"v\":4.5}\n")) << text;
+  EXPECT_EQ(rows_of("time|level\n10:00|1\nreplaced, see log\n10:01|2\n"), "blocked");
+  EXPECT_EQ(rows_of("time level\n10:00 1\nreplaced, see log\n10:01 2\n"), "blocked");
+  EXPECT_EQ(rows_of("t,v\n2026-03-02 10:00\n"), joined({R"(2 {"t":"2026-03-02 10:00","v":null})"}));
+}
+
 TEST(CsvDelimiter, OtherDelimitersInNamesAndNotes_StayText) {
   CsvOptions numbered;
   numbered.header_line = 1;
