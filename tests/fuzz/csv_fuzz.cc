@@ -41,7 +41,7 @@ std::vector<std::string> rows_of(CsvSplitter splitter, std::string_view text, st
       const auto decoded = decode_stored_row(western, row->payload);
       CHECK(!decoded || !decoded->has_value() || payload_as_written(**decoded).has_value());
       CHECK(row->is_undecoded || row->payload.size() <= 3 * text.size() + (std::size_t{5} << 18U));
-      rows.push_back(std::to_string(row->line).append(row->raw).append(as_text(row->payload)) +
+      rows.push_back(std::to_string(row->line).append(row->raw).append(as_text(row->payload)) + row->remarks +
                      std::to_string(row->time.facts.own_time_ns));
     }
     start += before - rest.size();

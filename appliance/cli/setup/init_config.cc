@@ -394,6 +394,8 @@ std::vector<PlannedColumn> columns_for_repairs(const InitPlan& plan) {
     plan.sample.makes_columns && !has_planned_column(plan, &PlannedColumn::source, "payload:text")
         ? add_own_column(plan, "other_fields", "other_fields", columns)
         : add_own_column(plan, "payload", "payload:text", columns);
+  // Beside the whole payload, it has only the remarks.
+  if (plan.inputs.has_csv && columns.empty()) add_own_column(plan, "other_fields", "other_fields", columns);
   add_own_column(plan, "record_key", "key", columns);
   add_own_column(plan, "query", "query", columns);
   if (plan.is_gateway) add_own_column(plan, "file", "file", columns);  // a hub does not know its devices' sources

@@ -12,7 +12,7 @@
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kMostOtherCsvLines = 100, kOtherCsvLineBytes = 200;
+constexpr std::size_t kMostOtherCsvLines = 100, kOtherCsvLineBytes = 200, kMostCsvRemarkBytes = 1024;
 // How far the row below a possible header is sought. Units and a few remarks may precede it.
 constexpr int kCsvLookaheadLines = 8;
 constexpr std::size_t kCsvLookaheadBytes = std::size_t{64} << 10;
@@ -99,6 +99,12 @@ std::string csv_titles(const LineSplitter& lines, std::string_view text, std::ui
 }
 
 }  // namespace
+
+void add_csv_remark(std::string& remarks, std::string_view more) {
+  if (more.empty() || remarks.size() >= kMostCsvRemarkBytes) return;
+  remarks.append(remarks.empty() ? "" : " | ").append(more.substr(0, kMostCsvRemarkBytes));
+  remarks.resize(std::min(remarks.size(), kMostCsvRemarkBytes));
+}
 
 Result<std::optional<CsvSplitter>> CsvSplitter::open(const CsvOptions& options, std::string_view start, bool ended,
                                                      std::optional<Error>* missing_header) {
@@ -210,6 +216,7 @@ void CsvSplitter::use_later_header(CsvCells cells) {
 }
 
 void CsvSplitter::resume(const CsvState& state, std::string_view header) {
+  remarks_.clear();
   const std::optional<char> surveyed = decimal();
   const std::uint64_t former_header = std::exchange(state_, state).header_offset;
   // More of the first lines may exist by now. They overrule the earlier rows' mark only if no fraction has it.
@@ -289,6 +296,7 @@ CsvLineType CsvSplitter::type_by_next_row(const CsvRecord& record, std::string_v
 CsvRow CsvSplitter::row_of(const CsvRecord& record, CsvLineType type) {
   state_.is_below_header = false;
   CsvRow row{record.raw, record.line, problem_of(record, type), {}};
+  row.remarks.swap(remarks_);
   if (type == CsvLineType::doubtful && options_.names.empty() && may_swap_csv_columns(record.cells, header_))
     row.blocks_file = kMaySwapCsvColumns;
   if (type == CsvLineType::header) row.blocks_file = kUndecodableCsvHeader;
@@ -354,6 +362,9 @@ std::optional<CsvRow> CsvSplitter::next(std::string_view& rest, std::uint64_t& l
       other_lines_.push_back({record->line, type, reader_.decoded_start(kOtherCsvLineBytes)});
     if (type != CsvLineType::header) {
       ++state_.skipped;
+      const auto is_repeated = [&](const auto& cells) { return std::ranges::equal(cells, record->cells); };
+      if (type == CsvLineType::remark && std::ranges::none_of(layout_.heading, is_repeated))
+        add_csv_remark(remarks_, trim_blanks(reader_.decoded_start(kMostCsvRemarkBytes)));
     } else if (is_first_header) {
       if (std::exchange(state_.header_offset, 0) != 0) use_first_header();
     } else {
@@ -364,6 +375,13 @@ std::optional<CsvRow> CsvSplitter::next(std::string_view& rest, std::uint64_t& l
     if (quarantined) return quarantined;
   }
   return std::nullopt;
+}
+
+std::string CsvSplitter::last_remarks(std::string_view rest) const {
+  CsvSplitter trial = *this;
+  trial.remarks_.clear();
+  std::uint64_t line = 1;
+  return trial.next(rest, line, true, SIZE_MAX) ? std::string() : trial.remarks_;
 }
 
 RowTime CsvSplitter::time_of(CsvCells cells, RowTimeOrder& order) const {

@@ -33,7 +33,11 @@ struct CsvRow {
   RowTime time{};
   const char* blocks_file = nullptr;  // if set, the rest of a sentence on why reading must stop at this line
   bool is_undecoded = false;          // the payload is as in undecoded_row.h
+  std::string remarks{};              // those that were skipped since the previous row, as add_csv_remark() joins them
 };
+
+// Keeps the first KiB, because remarks travel in a header.
+void add_csv_remark(std::string& remarks, std::string_view more);
 
 // What the lines so far mean for the next row.
 struct CsvState {
@@ -77,6 +81,8 @@ class CsvSplitter {
   // After next() has returned nothing: how many bytes at the start of `rest` are whole lines, of which the first may be
   // a header. They wait for the next row, or for the end of the input. Less than 64 KiB.
   std::size_t waiting_bytes() const { return waiting_bytes_; }
+  // For `rest`, which follows a row and ends the input: its remarks if it has no further row to take them along.
+  std::string last_remarks(std::string_view rest) const;
   // The first 100 that next() has passed.
   const std::vector<CsvOtherLine>& other_lines() const { return other_lines_; }
 
@@ -115,7 +121,7 @@ class CsvSplitter {
   bool pads_numbers_ = false;
   std::vector<CsvOtherLine> other_lines_;
   std::size_t waiting_bytes_ = 0;
-  std::string titles_;
+  std::string titles_, remarks_;
 };
 
 }  // namespace holdfast

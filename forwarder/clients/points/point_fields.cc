@@ -12,6 +12,7 @@
 #include "forwarder/clients/points/point_text.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/json_text.h"
+#include "forwarder/encoding/row_remarks.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -102,6 +103,11 @@ class FieldWriter {
   bool add_whole(std::string_view text) {
     name_ = kBareName;
     return add_state(text) && add_text(text);
+  }
+
+  void add_remarks(std::string_view text) {
+    name_ = kRemarksField;
+    if (!text.empty() && !rejection) add_text(text);
   }
 
  private:
@@ -228,6 +234,7 @@ std::optional<Outcome> append_point_fields(std::string& out, const Reading& read
     if (auto rejection = json.error() ? rejection_of_text(reading, text) : std::nullopt) return rejection;
     writer.add_whole(text);
   }
+  writer.add_remarks(remarks_of(reading.envelope));
   return std::move(writer.rejection);
 }
 

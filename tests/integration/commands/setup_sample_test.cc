@@ -248,6 +248,15 @@ TEST_F(InitSample, HeaderThatTheServiceCannotFind_IsWritten) {
   EXPECT_CONTAINS(config(), R"(header_line = 2, delimiter = "|", decimal = ",")");
 }
 
+TEST_F(InitSample, Remark_IsStoredInTablesAndPoints) {
+  const std::string text = "n,v\n1,2\nK\xc3\xbchler; off\n3,4\n";
+  EXPECT_CONTAINS(follow(text, kToPoints), " n=3,v=4,holdfast_remarks_str=\"K\xc3\xbchler; off\" ");
+  follow(text, kToTable);
+  EXPECT_CONTAINS(shell_.ok("holdfast preview files.drop in/a.csv -c box"), "holdfast_remarks");
+  shell_.init(std::string("empty --from later --split csv") + kToTable);
+  EXPECT_CONTAINS(shell_.ok("holdfast preview files.drop in/a.csv -c empty"), "holdfast_remarks");
+}
+
 TEST_F(InitSample, UnitsInAnotherEncoding_AreNotMadeARow) {
   const std::string text = "Probe\nDay,Temp,Volts\nYYYY-MM-DD,\xb0,V\n2026-03-01,8.5,12\n2026-03-02,8.6,12\n";
   EXPECT_CONTAINS(follow(text, "--to out"), R"({"Day":"2026-03-01","Temp":8.5,"Volts":12})");

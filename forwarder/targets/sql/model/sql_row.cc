@@ -10,6 +10,7 @@
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/exclusive_key.h"
 #include "forwarder/encoding/json_string.h"
+#include "forwarder/encoding/row_remarks.h"
 #include "forwarder/reading/present_times.h"
 #include "forwarder/targets/sql/model/sql_compare.h"
 #include "forwarder/targets/sql/model/sql_dialect.h"
@@ -380,7 +381,11 @@ struct RowFiller {
   }
 
   std::optional<Outcome> fill_other_fields(SqlRow& row, const ItemInput& item, bool is_first) const {
-    const std::string json = other_fields_of(table, input, item, is_first);
+    std::string json = other_fields_of(table, input, item, is_first);
+    if (const std::string remarks = is_first ? remarks_of(envelope) : ""; !remarks.empty()) {
+      const std::string own = json_object_of(kRemarksField, json_quoted(remarks, JsonEscapes::shortest));
+      json = json.empty() ? own : own.substr(0, own.size() - 1) + ',' + json.substr(1);
+    }
     for (std::size_t i = 0; !json.empty() && i < table.columns.size(); ++i) {
       const SqlColumn& column = table.columns[i];
       if (!column.is_other_fields) continue;

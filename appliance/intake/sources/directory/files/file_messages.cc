@@ -11,6 +11,7 @@
 #include "crypto/digest.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/hex_escape.h"
+#include "forwarder/encoding/row_remarks.h"
 #include "spool/record/identity.h"
 
 namespace holdfast {
@@ -30,12 +31,12 @@ Result<std::size_t> count_lines(LineSplitter splitter, ByteView text) {
   }
 }
 
-// The file is deleted afterwards, and its titles may have the logger's serial number.
-void add_titles_header(Envelope& message, std::string_view titles) {
+// For text that is no row. A dropped file is deleted afterwards, and its titles may have the logger's serial number.
+void add_text_header(Envelope& message, std::string_view name, std::string_view text) {
   const auto is_plain = [&](char c, std::size_t at) {
-    return c == ' ' ? at > 0 && at + 1 < titles.size() : c > ' ' && c <= '~' && c != '%';
+    return c == ' ' ? at > 0 && at + 1 < text.size() : c > ' ' && c <= '~' && c != '%';
   };
-  if (!titles.empty()) message.headers.push_back({"Holdfast-Titles", hex_escaped(titles, '%', is_plain)});
+  if (!text.empty()) message.headers.push_back({std::string(name), hex_escaped(text, '%', is_plain)});
 }
 
 bool is_in_repeated_hour(const DirectoryOptions& options, const FileRow& row) {
@@ -80,9 +81,10 @@ Result<std::size_t> count_messages(const DirectoryOptions& options, ByteView con
   return count;
 }
 
-void add_line_headers(Envelope& message, std::uint64_t line, std::string id) {
+void add_line_headers(Envelope& message, const FileRow& row, std::string id) {
+  add_text_header(message, kRemarksHeader, row.remarks);
   message.headers.reserve(message.headers.size() + 2);
-  message.headers.push_back({std::string(kLineHeader), std::to_string(line)});
+  message.headers.push_back({std::string(kLineHeader), std::to_string(row.line)});
   message.headers.push_back({std::string(kIdempotencyKeyHeader), std::move(id)});
 }
 
@@ -163,8 +165,8 @@ Incoming FileMessages::next() {
   }
   FileRow row = !rows_.empty() ? std::move(rows_[rows_.size() - left_ - 1]) : csv_ ? next_row(*csv_) : next_line();
   set_row_time(row.time, message);
-  add_titles_header(message, row.titles);
-  add_line_headers(message, row.line, id_of(row));
+  add_text_header(message, "Holdfast-Titles", row.titles);
+  add_line_headers(message, row, id_of(row));
   message.payload = std::move(row.payload);
   message.origin.sequence += row.line;
   if (row.is_bad) incoming.unreadable = Reason::bad_row;
@@ -178,7 +180,10 @@ FileRow FileMessages::next_row(CsvSplitter& csv) {
   CHECK(row.line > 0);
   offset_ = content_.size() - rest.size();
   problem_ = row.problem;
-  if (left_ == 0) (void)csv.next(rest, next_line_, true);  // counts the remarks after the last row
+  if (left_ == 0) {
+    add_csv_remark(row.remarks, csv.last_remarks(rest));
+    (void)csv.next(rest, next_line_, true);  // counts them
+  }
   return {std::move(row.payload),
           Bytes(row.raw.begin(), row.raw.end()),
           row.line,
@@ -186,7 +191,8 @@ FileRow FileMessages::next_row(CsvSplitter& csv) {
           problem_ != nullptr,
           std::move(row.time),
           columns_,
-          is_first ? csv.titles() : ""};
+          is_first ? csv.titles() : "",
+          std::move(row.remarks)};
 }
 
 // count_lines() has found that there is one, and that it can be converted.

@@ -32,7 +32,7 @@ inline bool can_be_sent(const DirectoryOptions& options, const std::string& path
 // what to do.
 Result<std::size_t> count_messages(const DirectoryOptions& options, ByteView content, std::size_t enough = SIZE_MAX);
 
-void add_line_headers(Envelope& message, std::uint64_t line, std::string id);
+void add_line_headers(Envelope& message, const FileRow& row, std::string id);
 
 struct FileOrigin {
   std::string path;

@@ -200,6 +200,15 @@ Result<void> RowReader::resume_csv(File& file, const RowCursor& from) {
   return {};
 }
 
+// A dropped file is deleted, and no later row would take them along.
+Result<void> RowReader::add_last_remarks(File& file, std::uint64_t size, FileRow& row) const {
+  if (!csv_ || row.end.offset >= size || size - row.end.offset > kRowChunkBytes) return {};
+  const auto rest = read_bytes_at(file, row.end.offset, size - row.end.offset);
+  if (!rest) return rest.error();
+  add_csv_remark(row.remarks, csv_->last_remarks(as_text(*rest)));
+  return {};
+}
+
 Result<std::optional<FileRow>> RowReader::next_row(LineSplitter& lines, std::string_view& rest, std::uint64_t end,
                                                    RowCursor& at, bool ended) {
   using MaybeRow = std::optional<FileRow>;
@@ -212,8 +221,8 @@ Result<std::optional<FileRow>> RowReader::next_row(LineSplitter& lines, std::str
       return Error{ErrorKind::invalid, "line " + std::to_string(row->line) + ' ' + row->blocks_file};
     const bool is_bad = row->problem != nullptr;
     Bytes text = is_bad ? Bytes() : lines.identity(row->raw);
-    return MaybeRow(
-        FileRow{std::move(row->payload), std::move(text), row->line, {}, is_bad, std::move(row->time), columns_});
+    return MaybeRow(FileRow{std::move(row->payload), std::move(text), row->line, RowCursor(), is_bad,
+                            std::move(row->time), columns_, "", std::move(row->remarks)});
   }
   for (;;) {
     lines.skip_zeros(rest);
@@ -294,6 +303,7 @@ Result<RowChunk> RowReader::read(File& file, std::uint64_t size, RowCursor from,
       auto head = read_bytes_at(file, 0, tail.size());
       if (!head) return head.error();
       chunk.head = *std::move(head);
+      if (ended) HOLDFAST_TRY(add_last_remarks(file, size, chunk.rows.back()));
     }
     if (!chunk.rows.empty() || chunk.is_last || chunk.is_too_large || chunk.not_text) return chunk;
     wanted = kRowChunkBytes + std::min(std::uint64_t{2} * rest.size(), limit);

@@ -26,6 +26,7 @@ struct FileRow {
   RowTime time{};
   std::uint32_t columns = 0;  // a checksum of the CSV file's header and titles
   std::string titles{};       // of a CSV file, in its first row
+  std::string remarks{};      // as in CsvRow; the last row of a file that has ended also has those below it
 
   ByteView content() const { return text.empty() ? payload : text; }
 };
@@ -93,6 +94,7 @@ class RowReader {
   // Finds the encoding and the header. False if the file does not show them.
   Result<bool> inspect_start(File& file, bool ended, RowChunk& chunk);
   Result<void> resume_csv(File& file, const RowCursor& from);
+  Result<void> add_last_remarks(File& file, std::uint64_t size, FileRow& row) const;
   // `rest` ends at the offset `end`. Advances `at`.
   Result<std::optional<FileRow>> next_row(LineSplitter& lines, std::string_view& rest, std::uint64_t end, RowCursor& at,
                                           bool ended);

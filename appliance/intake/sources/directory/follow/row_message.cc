@@ -87,8 +87,8 @@ Incoming followed_row_message(const Incoming& common, const FilePosition& positi
   message.earlier_rows = row.time.earlier_rows;
   if (envelope.reading.has_own_time)  // so that it is never corrected
     envelope.headers = dropped_file_headers(position.first_path, envelope.origin.timestamp_ns);
+  add_line_headers(envelope, row, std::move(id));
   envelope.payload = std::move(row.payload);
-  add_line_headers(envelope, row.line, std::move(id));
   return message;
 }
 

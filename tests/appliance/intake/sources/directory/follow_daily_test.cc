@@ -217,5 +217,39 @@ TEST_F(FollowDaily, TitlesOfADroppedFile_TravelWithItsFirstRow) {
   EXPECT_FALSE(find_header(second, "Holdfast-Titles"));
 }
 
+TEST_F(FollowDaily, RemarksOfADroppedFile_TravelWithTheNextOrLastRow_InPartsOfAnySize) {
+  split_csv();
+  write("log", "Gauge\nn,v\n1,10\nSENSOR FAULT\nGauge\nat 100%\n2,20\n3,30\nEND\n");
+  const auto file = *files->open("log", OpenMode::read);
+  for (const std::size_t part : {1U, 2U, 3U, 4U}) {
+    RowReader reader(options);
+    FileMessages messages = *FileMessages::of(options, {"log"}, {});
+    std::string remarks;
+    for (RowChunk chunk = *reader.read(*file, {}, part, true); !chunk.rows.empty();
+         chunk = *reader.read(*file, chunk.rows.back().end, part, true)) {
+      for (messages.add_rows(chunk.rows); messages.left() > 0;) {
+        const Envelope row = messages.next().envelope;
+        remarks.append(find_header(row, "Holdfast-Remarks").value_or("-")) += '\n';
+      }
+    }
+    EXPECT_EQ(remarks, "-\nSENSOR FAULT | at 100%25\nEND\n") << part;
+  }
+}
+
+TEST_F(FollowDaily, RemarkOfAFollowedFile_WaitsForTheNextRow_AcrossARestart) {
+  split_csv();
+  write("log", "n,v\n1,10\nSENSOR FAULT\n");
+  EXPECT_EQ(run_again(), "{\"n\":1,\"v\":10}\n");
+  start();
+  after();
+  append("log", "2,20\n");
+  EXPECT_EQ(after(), "{\"n\":2,\"v\":20}\n");
+  EXPECT_EQ(find_header(latest, "Holdfast-Remarks"), "SENSOR FAULT");
+  append("log", "3,30\n");
+  after();
+  EXPECT_FALSE(find_header(latest, "Holdfast-Remarks"));
+  EXPECT_EQ(alerts(), "");
+}
+
 }  // namespace
 }  // namespace holdfast
