@@ -46,6 +46,11 @@ void append_last_lines(File& file, Bytes& start) {
   start.insert(start.end(), std::ranges::find(end, '\n'), end.end());
 }
 
+bool file_lacks_last_ending(File& file, std::uint64_t size) {
+  Bytes end(std::min<std::uint64_t>(size, 2));  // a character of UTF-16
+  return !end.empty() && file.read_at(size - end.size(), end).ok() && !ends_with_line_ending(as_text(end));
+}
+
 // Nothing unless it has a header and a row.
 std::optional<CsvSplitter> open_without_times(CsvOptions csv, const FileStart& start) {
   csv.time = {};
@@ -111,10 +116,12 @@ std::vector<FileStart> read_file_starts(const PresentFiles& files) {
     const auto file = (*fs)->open(path, OpenMode::read);
     Bytes bytes(std::clamp(kTriedBytes / paths.size(), kLeastTriedFileBytes, kMostTriedFileBytes));
     const Result<std::size_t> size = file ? (*file)->read_at(0, bytes) : file.error();
-    if (!size) continue;
+    const Result<PathStamp> stamp = times_of(**fs).stamp(path);
+    if (!size || !stamp) continue;
     const bool is_whole = *size < bytes.size();
     is_whole ? bytes.resize(*size) : append_last_lines(**file, bytes);
-    starts.push_back({printable_path(path), std::move(bytes), is_whole});
+    starts.push_back({printable_path(path), std::move(bytes), is_whole,
+                      file_lacks_last_ending(**file, is_whole ? *size : stamp->size), stamp->modified_ns});
   }
   return starts;
 }

@@ -47,6 +47,8 @@ struct FileStart {
   std::string path;  // printable
   Bytes bytes;       // of a long text file, also the last lines
   bool is_whole = false;
+  bool lacks_last_ending = false;  // of the whole file
+  std::int64_t modified_ns = 0;
 };
 
 // Of up to 32 files, and under 2 MiB in all. Names that differ in more than their digits come first.

@@ -20,6 +20,7 @@ CsvOptions options_of(std::uint8_t bits) {
   if ((bits & 3U) != 0) options.header_line = (bits & 3U) - 1;
   if ((bits & 3U) == 1 || (bits & 64U) != 0) options.names = {"a", "b", "c"};
   if ((bits & 4U) != 0) options.data_line = 4;
+  options.needs_line_ending = (bits & 3U) == 2;
   if ((bits & 8U) != 0) options.delimiter = ' ';
   if ((bits & 32U) != 0) options.time = {{"a"}, {.zone = *LocalZone::load("+01:00")}};
   if ((bits & 128U) != 0) options.encoding = Charset::named("cp932").value_or(Charset());

@@ -560,7 +560,7 @@ std::string_view requeue_advice(std::string_view cause) {
            "drop`.";
   if (cause == "too_large")
     return "the size limit of a record would be exceeded. Use `quarantine export` to get the data.";
-  if (cause == "bad_row") return "the text is not a valid CSV row. Use `quarantine export` to get it.";
+  if (cause == "bad_row") return "the text is not a valid row. Use `quarantine export` to get it.";
   if (cause == "not_writable") return "the record file cannot be created. Repair the file system and try again.";
   return cause;
 }

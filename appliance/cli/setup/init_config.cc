@@ -191,8 +191,12 @@ void write_message_time(const InitPlan& plan, ConfigWriter& out) {
   if (!plan.time_zone.empty()) out.set("time_zone", plan.time_zone, "of times without an offset");
 }
 
+constexpr const char* kLineEndingComment = "true: a last line without an ending may be cut, and is not sent";
+
 void write_file_facts(const InitPlan& plan, ConfigWriter& out) {
   if (!plan.sample.options.encoding.empty()) out.set("encoding", plan.sample.options.encoding);
+  if (const std::optional<bool> needs = plan.sample.needs_line_ending; needs.has_value())
+    out.entry(fmt::format("needs_line_ending = {}", *needs), kLineEndingComment);
   if (plan.sample.own_time == OwnTimeKey::ignored) out.set("own_time", "ignored", "rows get the time of their reading");
   if (plan.sample.own_time != OwnTimeKey::unchecked) return;
   out.set("own_time", "unchecked", "no file was seen; one whose rows have a time waits for `holdfast add --complete`");
@@ -239,6 +243,8 @@ void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
   if (plan.split.empty() && (plan.gateway || joins_pieces))
     out.set("pieces_above", "64MiB", "a larger file travels in pieces, and survives a broken link");
   if (!plan.split.empty()) out.set("split", plan.split, "`holdfast preview` shows the result");
+  if (!plan.split.empty() && !plan.sample.needs_line_ending.has_value())
+    out.entry("#needs_line_ending = true", kLineEndingComment);
   write_file_facts(plan, out);
   write_file_time(plan, out);
 }

@@ -1,6 +1,7 @@
 // What `init` and `add` are told about a source's data, and what they learn from it (sample/RULES.md).
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -41,7 +42,9 @@ struct SamplePlan {
   std::string local_time;                     // an example, if the time needs a zone
   bool is_time_optional = false;
   OwnTimeKey own_time = OwnTimeKey::unset;
-  std::vector<std::string> rows;  // payloads
+  std::optional<bool> needs_line_ending;  // unset: the key is not written
+  bool has_cut_line = false;              // a present file's last line lacks the ending that the key requires
+  std::vector<std::string> rows;          // payloads
   bool makes_columns = false;
   ShownSample shown;
   std::string notes;  // whole lines

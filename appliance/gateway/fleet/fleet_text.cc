@@ -211,7 +211,7 @@ std::string_view reason_phrase(Reason reason) {
       {Reason::field_absurd_number, "with an overlong number as the id"},
       {Reason::field_repeated, "with a repeated id field"},
       {Reason::no_provenance, "without a provenance"},
-      {Reason::bad_row, "not a valid CSV row"},
+      {Reason::bad_row, "not a valid row"},
       {Reason::conflict, "with the id of a different record"},
       {Reason::duplicate_record, "stored before"},
       {Reason::duplicate, "received before"},

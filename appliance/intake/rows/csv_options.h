@@ -23,7 +23,9 @@ struct CsvOptions {
   std::vector<std::string> names;          // replace the header's names
   std::vector<std::string> missing;        // cells that mean "no value"
   RowTimeOptions time;
-  Charset encoding{};  // a key of the source itself
+  // Keys of the source itself.
+  Charset encoding{};
+  bool needs_line_ending = false;
 };
 
 // Reads the keys `csv` and `encoding` of a source's table, and reports wrong or contradictory settings to that table.

@@ -315,6 +315,15 @@ CsvRow CsvSplitter::row_of(const CsvRecord& record, CsvLineType type) {
   return row;
 }
 
+// It teaches nothing about later rows. Its time tells it from a footer while it waits in a followed file.
+CsvRow CsvSplitter::cut_row_of(const CsvRecord& record) {
+  CsvRow row = row_of({record.raw, record.line, kMissingLineEnding}, CsvLineType::row);
+  RowTimeOrder order = state_.order;
+  if (RowTime time = time_columns_.empty() ? RowTime() : time_of(record.cells, order); time.is_known())
+    row.time = std::move(time);
+  return row;
+}
+
 // Like "Total,3702". A message without digits cannot pass for a reading.
 bool CsvSplitter::lacks_date(const CsvRecord& record) const {
   if (date_column_ >= header_.size() || has_date_in(record.cells, date_column_)) return false;
@@ -341,6 +350,7 @@ std::optional<CsvRow> CsvSplitter::next(std::string_view& rest, std::uint64_t& l
   const char* const end = rest.data() + rest.size();
   waiting_bytes_ = 0;
   while (const auto record = reader_.next(rest, line, ended)) {
+    if (options_.needs_line_ending && lacks_line_ending(record->raw, rest)) return cut_row_of(*record);
     CsvLineType type = type_of(*record);
     if (type == CsvLineType::possible_header) type = type_by_next_row(*record, rest, ended);
     if ((type == CsvLineType::doubtful_header && !options_.names.empty()) ||

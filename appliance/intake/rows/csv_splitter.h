@@ -98,6 +98,7 @@ class CsvSplitter {
   // `rest` follows the record. Still `possible_header` if more input is needed.
   CsvLineType type_by_next_row(const CsvRecord& record, std::string_view rest, bool ended);
   CsvRow row_of(const CsvRecord& record, CsvLineType type);
+  CsvRow cut_row_of(const CsvRecord& record);
   const char* problem_of(const CsvRecord& record, CsvLineType type) const;
   bool lacks_date(const CsvRecord& record) const;
   // False if the row leaves the mark unclear.

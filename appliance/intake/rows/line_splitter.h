@@ -26,6 +26,21 @@ inline Alert line_endings_alert() {
   return alert;
 }
 
+// Why a source with `needs_line_ending` quarantines a line.
+inline constexpr const char* kMissingLineEnding =
+    "the last line has no ending, so it may be cut; if the logger omits that ending, set `needs_line_ending = false`";
+
+// Also in UTF-16.
+inline bool ends_with_line_ending(std::string_view text) {
+  if (text.ends_with('\0')) text.remove_suffix(1);
+  return text.ends_with('\n') || text.ends_with('\r');
+}
+
+// For a line that was just removed from `rest`: whether only the end of the input has ended it.
+inline bool lacks_line_ending(std::string_view line, std::string_view rest) {
+  return line.data() + line.size() == rest.data();
+}
+
 // Splits one input, which may arrive in pieces.
 class LineSplitter {
  public:

@@ -257,6 +257,30 @@ TEST_F(InitSample, Remark_IsStoredInTablesAndPoints) {
   EXPECT_CONTAINS(shell_.ok("holdfast preview files.drop in/a.csv -c empty"), "holdfast_remarks");
 }
 
+TEST_F(InitSample, LastLineNeedsItsEnding_IfTheFilesHaveIt) {
+  EXPECT_CONTAINS(follow("n,v\n1,2\n3,4", "--to out"), "The last line of a.csv has no ending, so it waits");
+  EXPECT_CONTAINS(config(), "\nneeds_line_ending = false");
+  follow("n,v\n1,2\n", "--to out");
+  EXPECT_CONTAINS(config(), "\nneeds_line_ending = true");
+  write_file("in/b.csv", "n,v\n3,4");
+  for (const auto& [options, key] : Replacements{{"in --follow", "\nneeds_line_ending = true"},
+                                                 {"in", "\nneeds_line_ending = false"},
+                                                 {"later --follow", "\nneeds_line_ending = true"},
+                                                 {"later", "\n#needs_line_ending"}}) {
+    fs::remove_all(shell_ / "box");
+    shell_.init("box --to out --split csv --from " + options);
+    EXPECT_CONTAINS(config(), key);
+  }
+}
+
+TEST_F(InitSample, MessageForADirectory_GetsItsLineEnding) {
+  write_file("in/a.log", "one\n");
+  shell_.init("box --to out --split lines --from in");
+  fs::remove(shell_ / "in/a.log");
+  shell_.ok("printf two | holdfast send files.drop -c box");
+  EXPECT_EQ(files_below(shell_ / "in"), Texts{"two\n"});
+}
+
 TEST_F(InitSample, UnitsInAnotherEncoding_AreNotMadeARow) {
   const std::string text = "Probe\nDay,Temp,Volts\nYYYY-MM-DD,\xb0,V\n2026-03-01,8.5,12\n2026-03-02,8.6,12\n";
   EXPECT_CONTAINS(follow(text, "--to out"), R"({"Day":"2026-03-01","Temp":8.5,"Volts":12})");

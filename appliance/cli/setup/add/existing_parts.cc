@@ -16,8 +16,8 @@ using Section = ConfigDocument::Section;
 
 bool has_entries(const Section& section, const Section& wanted) {
   // The owner may have changed or removed `waited_time`.
-  constexpr auto kNotCompared =
-      std::to_array<std::string_view>({"name", "key_file", "inbox", "waited_time", "own_time", "exclude"});
+  constexpr auto kNotCompared = std::to_array<std::string_view>(
+      {"name", "key_file", "inbox", "waited_time", "own_time", "exclude", "needs_line_ending"});
   return section.name == wanted.name && std::ranges::all_of(wanted.entries, [&](const ConfigDocument::Entry& entry) {
            const bool is_generated_token = entry.key == "token_file" && wanted.find("listen") != nullptr;
            if (is_generated_token || std::ranges::count(kNotCompared, entry.key) > 0) return true;

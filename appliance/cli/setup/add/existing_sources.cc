@@ -145,6 +145,8 @@ class SourceCompletion {
     if (own_time != nullptr) document_.replace(own_time->lines, "");
     const ConfigDocument::Entry* encoding = section_.find("encoding");
     if (encoding != nullptr && !plan.sample.options.encoding.empty()) document_.replace(encoding->lines, "");
+    const ConfigDocument::Entry* ending = section_.find("needs_line_ending");
+    if (ending != nullptr && plan.sample.needs_line_ending.has_value()) document_.replace(ending->lines, "");
     const bool has_other_form =
         !csv.empty() && section_.find("csv") == nullptr &&
         (!document_.children(section_).empty() ||

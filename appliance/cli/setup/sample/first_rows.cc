@@ -90,6 +90,7 @@ Result<void> check_some_row_fits(const InitPlan& plan, const Json& report) {
   const Json::List& messages = report["messages"].list();
   if (sample.rows.empty() && messages.empty()) return {};  // a file of another type, before the logger's first
   if (report["problems"].count() < report["total"].count()) return {};
+  if (messages.size() == 1 && sample.has_cut_line) return {};  // that row only waits for its ending
   const Json first = messages.empty() ? Json() : messages.front();
   const std::string why = messages.empty() ? report["blocked"].text() : problem_of_message(first);
   bool is_of_table = false, is_of_new_target = false;

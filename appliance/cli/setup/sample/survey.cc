@@ -65,6 +65,24 @@ void settle_loggers(InitPlan& plan, const SampledFiles& files, const Ask& ask) {
   }
 }
 
+// One file without its last ending may be a cut upload. Being wrong about that only delays a followed file's row.
+void settle_line_endings(InitPlan& plan, const SampledFiles& files) {
+  SamplePlan& sample = plan.sample;
+  if (plan.drop_directory.empty() || plan.split.empty() || sample.keeps_layout) return;
+  std::size_t ended = 0;
+  std::vector<std::string> lacking;
+  for (const SampledFile& file : files) {
+    if (file.start.bytes.empty() || !file.problem.empty()) continue;
+    file.start.lacks_last_ending ? lacking.push_back(file.start.path) : void(++ended);
+  }
+  if (ended + lacking.size() > 0) sample.needs_line_ending = lacking.size() <= (plan.follows ? ended : 0);
+  if (!plan.follows || lacking.empty()) return;
+  sample.has_cut_line = lacking.size() <= ended;
+  sample.notes +=
+      fmt::format("\nThe last line of {} has no ending, so it waits until it has one{}.\n", lacking.front(),
+                  sample.has_cut_line ? "" : ",\nor until the file is rotated or the next dated file begins");
+}
+
 Result<SampledFiles> survey_rows(InitPlan& plan, const PresentFiles& present, const Ask& ask) {
   SamplePlan& sample = plan.sample;
   auto read = files_to_read(plan, present);
@@ -73,6 +91,7 @@ Result<SampledFiles> survey_rows(InitPlan& plan, const PresentFiles& present, co
   if (!files) return files;
   HOLDFAST_TRY(match_typed_columns(plan));
   HOLDFAST_TRY(settle_time_and_zone(plan, *files, *read, ask));
+  settle_line_endings(plan, *files);
   choose_shown_sample(plan, *files);
   if (plan.drop_directory.empty() || names_time(plan) || sample.keeps_time) return files;
   const bool has_seen = plan.split.empty() ? !read->paths.empty() || plan.gateway : !sample.rows.empty();
@@ -144,6 +163,7 @@ Result<void> survey_input(InitPlan& plan, const Ask& ask) {
   const PresentFiles present = present_files_of(plan, has_backups);
   const auto files = survey_rows(plan, present, ask);
   if (!files) return files.error();
+  if (plan.follows && !plan.sample.needs_line_ending.has_value()) plan.sample.needs_line_ending = true;
   HOLDFAST_TRY(check_input_options(plan));
   HOLDFAST_TRY(add_sample_columns(plan));
   settle_patterns(plan, present, *files, has_backups);

@@ -78,6 +78,10 @@ class DirectorySender final : public Sender {
   }
   Error refusal(const std::string& text) const { return {ErrorKind::invalid, "source " + options_.name + ' ' + text}; }
   std::string in_directory(const std::string& name) const { return options_.directory + '/' + name; }
+  // A message is whole, so its last line must not pass for a cut one. UTF-16 is left as it is.
+  bool lacks_ending(std::string_view text) const {
+    return options_.needs_line_ending && !ends_with_line_ending(text) && text.find('\0') == std::string_view::npos;
+  }
   bool takes_name(const std::string& name) const {
     return is_inner_path(name) && name.find('/') == std::string::npos && takes_file(options_, name);
   }
@@ -121,6 +125,8 @@ class DirectorySender final : public Sender {
       const auto file = fs.open(one.temporary, OpenMode::write);
       if (!file) return file.error();
       HOLDFAST_TRY((*file)->write_at(0, one.payload));
+      if (lacks_ending(as_text(one.payload)))
+        HOLDFAST_TRY((*file)->write_at(one.payload.size(), as_bytes(std::string_view("\n"))));
       if (!syncs_together) HOLDFAST_TRY((*file)->sync());
     }
     if (syncs_together) HOLDFAST_TRY(fs.sync_all());

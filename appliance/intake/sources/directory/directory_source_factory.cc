@@ -241,6 +241,10 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
     options_.split_lines = split == Split::lines;
     CsvOptions csv = read_csv_options(in, split == Split::csv);
     options_.encoding = split == Split::csv ? csv.encoding : read_encoding_key(in, options_.split_lines);
+    in.flag("needs_line_ending", options_.needs_line_ending);
+    if (in.has("needs_line_ending") && split == Split::none)
+      in.complain("needs_line_ending", "needs `split`, because whole files have no rows; remove the key");
+    csv.needs_line_ending = options_.needs_line_ending;
     if (split == Split::csv) options_.csv = std::move(csv);
     in.flag("follow", options_.follows);
     if (in.has("rows_are_unique")) in.flag("rows_are_unique", options_.rows_are_unique.emplace());

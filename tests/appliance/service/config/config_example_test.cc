@@ -94,6 +94,7 @@ const std::map<std::string, std::pair<std::string, std::string>> kTakes{
     {"update_columns", {"", "mode = \"upsert\""}},
     {"uplinks", {"", "[[uplink]]\nname = \"satellite\""}},
     {"encoding", {"", "split = \"lines\""}},
+    {"needs_line_ending", {"", "split = \"lines\""}},
     {"csv", {"", "split = \"csv\""}},
     {"default_path", {"url = \"https://ingest.example/v1/events\"", "url = \"https://h{path}{query}\""}},
     {"rows_are_unique", {"", "follow = true\nsplit = \"lines\""}},

@@ -52,6 +52,7 @@ struct DirectoryOptions {
   bool has_time_key = false;                 // the source has `time`
   Charset encoding{};                        // of text that is split
   OwnTimeKey own_time = OwnTimeKey::unset;
+  bool needs_line_ending = false;  // a last line without one is a bad row; `csv` has a copy
 
   SampledFormat format() const { return {csv, split_lines, encoding}; }
   bool splits() const { return split_lines || csv.has_value(); }

@@ -204,8 +204,9 @@ FileRow FileMessages::next_line() {
     line = next.value_or("");
   }
   offset_ = content_.size() - rest.size();
+  problem_ = options_->needs_line_ending && lacks_line_ending(line, rest) ? kMissingLineEnding : nullptr;
   Bytes text = splitter_.converts() ? splitter_.identity(line) : Bytes();
-  return {*splitter_.stored_payload(line), std::move(text), next_line_ - 1, {offset_}};
+  return {*splitter_.stored_payload(line), std::move(text), next_line_ - 1, {offset_}, problem_ != nullptr};
 }
 
 }  // namespace holdfast

@@ -232,7 +232,9 @@ Result<std::optional<FileRow>> RowReader::next_row(LineSplitter& lines, std::str
     if (text->empty()) continue;
     auto payload = lines.stored_payload(*text);
     if (!payload) return payload.error();
-    return MaybeRow(FileRow{*std::move(payload), lines.converts() ? lines.identity(*text) : Bytes(), line - 1, {}});
+    const bool is_cut = options_->needs_line_ending && lacks_line_ending(*text, rest);
+    return MaybeRow(
+        FileRow{*std::move(payload), lines.converts() ? lines.identity(*text) : Bytes(), line - 1, {}, is_cut});
   }
 }
 

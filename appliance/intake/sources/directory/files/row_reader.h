@@ -85,7 +85,7 @@ class RowReader {
   // `options` outlives it.
   explicit RowReader(const DirectoryOptions& options) : options_(&options) {}
 
-  // At most `max` rows. If the file has `ended`, its last line needs no line ending.
+  // At most `max` rows. If the file has `ended`, its last line is read even without a line ending.
   Result<RowChunk> read(File& file, RowCursor from, std::size_t max, bool ended);
   // For a file that has grown to `size` since it was opened.
   Result<RowChunk> read(File& file, std::uint64_t size, RowCursor from, std::size_t max, bool ended);

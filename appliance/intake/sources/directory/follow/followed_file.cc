@@ -21,12 +21,6 @@ bool may_be_overwritten_by_rotation(FileSystem& fs, const FilePosition& position
   return position.is_rotated || (original && rotation_number(position.path) && times_of(fs).stamp(*original).ok());
 }
 
-// Also in UTF-16.
-bool ends_with_line_ending(std::string_view text) {
-  if (text.ends_with('\0')) text.remove_suffix(1);
-  return text.ends_with('\n') || text.ends_with('\r');
-}
-
 }  // namespace
 
 FollowedFile::FollowedFile(FollowContext& context, FilePosition position)
@@ -57,19 +51,9 @@ bool FollowedFile::awaits_successor(std::uint64_t new_files) const {
          sought_successor_at_ != new_files;
 }
 
-void FollowedFile::note_no_successor(std::uint64_t new_files) {
-  has_successor_ = false;
-  sought_successor_at_ = new_files;
-}
-
-void FollowedFile::note_successor(bool omits_endings) {
-  if (omits_endings && !has_successor_) changed_at_ = now();  // the successor's upload may still bring its ending
-  has_successor_ = omits_endings;
-}
-
-std::optional<bool> FollowedFile::lacks_last_ending() const {
-  if (!is_at_path()) return std::nullopt;
-  return has_fragment_ ? std::optional(!awaits_row_) : is_inside_line_;
+void FollowedFile::note_successor(bool exists, std::uint64_t new_files) {
+  has_successor_ = exists;
+  if (!exists) sought_successor_at_ = new_files;
 }
 
 bool FollowedFile::has_unstored() const {

@@ -72,11 +72,8 @@ class FollowedFile {
   void forget_waiting_line() { waiting_line_.forget(); }
   // Whether its last line is a full row without an ending, and a successor may exist at that count of new files.
   bool awaits_successor(std::uint64_t new_files) const;
-  void note_no_successor(std::uint64_t new_files);
-  // The row is read once the logger's other files have shown for `quiet` that it `omits_endings`.
-  void note_successor(bool omits_endings);
-  // As far as it was read in this run. Nothing if that does not show it.
-  std::optional<bool> lacks_last_ending() const;
+  // With a successor, the row is read once the file is quiet.
+  void note_successor(bool exists, std::uint64_t new_files);
   void forget_waiting_line_in(FileSystem& fs, const std::string& copy) { waiting_line_.forget_if_in(fs, copy); }
   // Whether it has been missing for the ledger's window.
   bool check_expiry();

@@ -411,23 +411,14 @@ void FollowedFiles::seek_successor(FollowedFile& file) {
       catcher_.is_unclosed(file.path()))
     return;
   const WritingPeriod period = writing_period_of(file.position());
-  const auto is_of_series = [&](const auto& owner) {
-    return owner.second != &file && differ_only_in_date(owner.first, file.path());
-  };
   const auto is_next = [&](const auto& owner) {
     const std::array other{writing_period_of(owner.second->position())};
-    return is_finished(period, other) && !was_written_during(period, other) && is_of_series(owner);
+    return is_finished(period, other) && !was_written_during(period, other) &&
+           differ_only_in_date(owner.first, file.path());
   };
   const auto after = owners_.upper_bound(file.path());  // usually the next one
-  auto next = std::find_if(after, owners_.end(), is_next);
-  if (next == owners_.end()) {
-    next = std::find_if(owners_.begin(), after, is_next);
-    if (next == after) return file.note_no_successor(new_files_);
-  }
-  // A cut upload also ends like this. Only the neighbours can show that the logger leaves out its last ending.
-  if (!next->second->lacks_last_ending().value_or(false)) return file.note_successor(false);
-  const auto previous = std::find_if(std::make_reverse_iterator(after), owners_.rend(), is_of_series);
-  file.note_successor(previous == owners_.rend() || previous->second->lacks_last_ending().value_or(true));
+  file.note_successor(std::any_of(after, owners_.end(), is_next) || std::any_of(owners_.begin(), after, is_next),
+                      new_files_);
 }
 
 void FollowedFiles::follow_new_files(const Stamps& files) {

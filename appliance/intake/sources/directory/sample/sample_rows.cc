@@ -23,6 +23,7 @@ bool is_undamaged(std::string_view line) {
 Result<SampleRows> read_sample_table(CsvOptions options, const Charset& encoding, std::string_view text, bool ended,
                                      std::size_t most) {
   options.time = {};
+  options.needs_line_ending = false;
   options.encoding = encoding;
   auto opened = CsvSplitter::open(options, text, ended);
   if (!opened) return opened.error();

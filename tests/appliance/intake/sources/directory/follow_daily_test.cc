@@ -105,26 +105,64 @@ TEST_F(FollowDaily, LastRowOfAFinishedFile_IsSentByACatchUp) {
   EXPECT_EQ(run_again(), "");
 }
 
-TEST_F(FollowDaily, CutUpload_WaitsForItsRest_AlthoughTheNextFileHasBegun) {
+TEST_F(FollowDaily, CutUploads_WaitForTheirRest_AlthoughTheNextFileHasBegun) {
   split_csv();
+  options.csv->needs_line_ending = true;
   begin("2026-03-02.csv", "n,v\n1,100.25\n2,10");
   after();
   begin("2026-03-03.csv", "n,v\n3,7");
   EXPECT_EQ(after(), "");
+  EXPECT_EQ(after(1h), "");
   append("2026-03-03.csv", "0\n");
   EXPECT_EQ(after(), "{\"n\":3,\"v\":70}\n");
   EXPECT_EQ(after(1h), "");
   begin("2026-03-02.csv", "n,v\n1,100.25\n2,101.25\n");
   EXPECT_EQ(after(), "{\"n\":2,\"v\":101.25}\n");
+  EXPECT_EQ(alerts(), "");
 }
 
-TEST_F(FollowDaily, TwoCutUploads_Wait_IfTheFileBeforeThemHasItsEnding) {
-  begin("0301.log", "one\n");
-  run_again();
-  begin("0302.log", "tw");
+TEST_F(FollowDaily, CutLines_Wait_AndOneOfARotatedFileIsQuarantined) {
+  options.needs_line_ending = true;
+  begin("0302.log", "one\ntw");
   begin("0303.log", "thr");
-  EXPECT_EQ(after(), "");
+  EXPECT_EQ(after(), "one\n");
   EXPECT_EQ(after(1h), "");
+  rename("0302.log", "0302.log.1");
+  after();
+  clock.advance(1min);
+  std::vector<Incoming> batch;
+  for (int pulls = 0; pulls < 3 && batch.empty(); ++pulls) batch = *source->pull(256, {});
+  ASSERT_EQ(batch.size(), 1U);
+  EXPECT_EQ(as_text(batch.front().envelope.payload), "tw");
+  EXPECT_EQ(batch.front().unreadable, Reason::bad_row);
+}
+
+// Each row's payload, with '!' before a bad one.
+std::string rows_of_dropped_file(const DirectoryOptions& options, std::string_view text) {
+  std::string rows;
+  for (auto messages = *FileMessages::of(options, {"log"}, Bytes(text.begin(), text.end())); messages.left() > 0;) {
+    const Incoming row = messages.next();
+    rows.append(row.unreadable == Reason::bad_row ? "!" : "").append(as_text(row.envelope.payload)) += '\n';
+  }
+  return rows;
+}
+
+TEST_F(FollowDaily, DroppedFileThatIsCutAnywhereInALine_HasABadRow_OnlyWithTheKey) {
+  const std::string first = "t,v\r\n10:00,1\r\n", last = "10:03,101.25";
+  EXPECT_EQ(rows_of_dropped_file(options, "a\nb"), "a\nb\n");
+  options.needs_line_ending = true;
+  EXPECT_EQ(rows_of_dropped_file(options, "a\nb"), "a\n!b\n");
+  EXPECT_EQ(rows_of_dropped_file(options, "a\r\nb\r"), "a\nb\n");
+  split_csv();
+  const std::string whole = rows_of_dropped_file(options, first + last);
+  EXPECT_TRUE(whole.ends_with("101.25}\n"));
+  options.csv->needs_line_ending = true;
+  for (std::size_t size = 1; size <= last.size(); ++size) {
+    const std::string cut = last.substr(0, size);
+    EXPECT_EQ(rows_of_dropped_file(options, first + cut), fmt::format("{{\"t\":\"10:00\",\"v\":1}}\n!{}\n", cut));
+  }
+  for (const char* ending : {"\r", "\r\n", "\r\n\x1a"})
+    EXPECT_EQ(rows_of_dropped_file(options, fmt::format("{}{}{}", first, last, ending)), whole);
 }
 
 TEST_F(FollowDaily, LoggerThatOmitsItsLastEnding_LosesNoDay_AcrossRestarts) {
