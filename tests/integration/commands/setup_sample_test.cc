@@ -281,6 +281,16 @@ TEST_F(InitSample, MessageForADirectory_GetsItsLineEnding) {
   EXPECT_EQ(files_below(shell_ / "in"), Texts{"two\n"});
 }
 
+TEST_F(InitSample, TitlesInTheShapeOfATable_AreNotTakenForIt) {
+  for (const std::string titles : {"--------,--------\nLogger version, 2.4\nsamples, 40\n--------,--------\n",
+                                   "model,Probe\nversion,2.4\n", "Model,Probe\n"}) {
+    EXPECT_CONTAINS(follow(titles + "time,temp\n10:10,0.5\n10:11,0.6\n", "--to out"), R"({"time":"10:10","temp":0.5})");
+  }
+  EXPECT_CONTAINS(refusal("model,Probe\nversion,2.4\ndepth,temp\n1,5\n2,6\n", "--to out"), "`header_line`");
+  EXPECT_CONTAINS(follow("time|temp\ns|C\n10:10|0.5\nsensor|replaced\n10:11|0.6\n10:12|0.7\n", "--to out"),
+                  R"({"time":"10:10","temp":0.5})");
+}
+
 TEST_F(InitSample, UnitsInAnotherEncoding_AreNotMadeARow) {
   const std::string text = "Probe\nDay,Temp,Volts\nYYYY-MM-DD,\xb0,V\n2026-03-01,8.5,12\n2026-03-02,8.6,12\n";
   EXPECT_CONTAINS(follow(text, "--to out"), R"({"Day":"2026-03-01","Temp":8.5,"Volts":12})");

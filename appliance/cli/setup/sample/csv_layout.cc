@@ -8,6 +8,8 @@
 
 #include "appliance/base/quoting.h"
 #include "appliance/intake/rows/csv_value.h"
+#include "appliance/intake/rows/csv_words.h"
+#include "appliance/intake/rows/date_text.h"
 #include "crypto/text.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/encoding/json_text.h"
@@ -19,13 +21,27 @@ namespace {
 
 constexpr std::uint64_t kHeaderSearchLines = 300;
 
+// What a line begins with. The rows around a remark agree in that, unlike titles and the rows below them.
+enum class FirstCell : std::uint8_t { text, rule, metadata, time_name, number, time };
+
+FirstCell first_cell_of(CsvCells cells) {
+  const std::string_view cell = cells.front();
+  const auto is_rule = [](std::string_view one) { return one.find_first_not_of("-=_*~") == std::string_view::npos; };
+  if (std::ranges::all_of(cells, is_rule)) return FirstCell::rule;
+  if (is_csv_measurement(cell)) return begins_with_date_or_time(cell) ? FirstCell::time : FirstCell::number;
+  if (is_time_name(cell) && !is_csv_unit(cell)) return FirstCell::time_name;
+  return is_metadata_name(cell) ? FirstCell::metadata : FirstCell::text;
+}
+
 struct TableStart {
   char delimiter = ',';
   std::uint64_t header_line = 0, last_text_line = 0;  // the latter may have units
   std::size_t width = 0, rows = 0;
+  FirstCell header = FirstCell::text, first_row = FirstCell::text;
+  bool is_below_text = false, is_unclear = false;
 };
 
-// The last lines of text above the last rows, if all are equally wide.
+// The last lines of text above the last rows, if all are equally wide. Nothing if the first rows may be titles.
 TableStart table_start_of(const FileStart& start, const SampledFormat& format, char delimiter) {
   LineSplitter lines(format.encoding);
   std::string_view rest = as_text(start.bytes);
@@ -40,15 +56,20 @@ TableStart table_start_of(const FileStart& start, const SampledFormat& format, c
     if (width == 1 && delimiter == ' ' && is_row_of_numbers(record->cells.front())) table = {};  // that was a title
     if (width < 2) continue;
     const bool fits = width <= table.width && table.width <= record->width;
+    const FirstCell first = first_cell_of(record->cells);
+    const bool names_time_anew = first == FirstCell::time_name && table.header != first &&
+                                 table.first_row != FirstCell::time && width >= table.width;
     if (std::ranges::any_of(record->cells, is_csv_measurement)) {
-      fits ? void(++table.rows) : void(table = {});
-    } else if (fits && table.rows == 0) {
-      table.last_text_line = record->line;
-    } else if (table.rows == 0 || width > table.width) {
-      table = {delimiter, record->line, record->line, width};
+      if (table.rows++ == 0) table.first_row = first;
+      if (std::exchange(table.is_below_text, false) && first != table.first_row) table.is_unclear = true;
+      if (!fits) table = {};
+    } else if (fits && !names_time_anew) {
+      table.rows == 0 ? void(table.last_text_line = record->line) : void(table.is_below_text = true);
+    } else if (first != FirstCell::rule && (table.rows == 0 || width > table.width || names_time_anew)) {
+      table = {delimiter, record->line, record->line, width, 0, first};
     }
   }
-  return table.rows > 0 ? table : TableStart();
+  return table.rows > 0 && !table.is_unclear ? table : TableStart();
 }
 
 // Nothing unless the files that have such a value all have the same.
