@@ -1,7 +1,6 @@
 #include "appliance/intake/rows/csv_splitter.h"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 #include "appliance/intake/rows/csv_words.h"
@@ -67,13 +66,6 @@ std::size_t csv_column_of(const auto& names, std::string_view name) {
   if (found == names.end())
     found = std::ranges::find_if(names, [name](std::string_view one) { return equal_ignoring_case(one, name); });
   return static_cast<std::size_t>(found - names.begin());
-}
-
-// PNG, JPEG, GIF, PDF, an old Excel workbook, or an SQLite database.
-bool has_binary_signature(std::string_view start) {
-  constexpr auto kSignatures = std::to_array<std::string_view>(
-      {"\x89PNG", "\xff\xd8\xff", "GIF87a", "GIF89a", "%PDF-", "\xd0\xcf\x11\xe0", "SQLite format 3"});
-  return std::ranges::any_of(kSignatures, [start](std::string_view one) { return start.starts_with(one); });
 }
 
 // Whether the line could be a header in which two known columns have other positions. A message may name one.

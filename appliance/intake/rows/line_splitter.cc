@@ -57,6 +57,12 @@ Bytes bytes_of_line(std::string_view line) {
 
 }  // namespace
 
+bool has_binary_signature(std::string_view start) {
+  constexpr auto kSignatures = std::to_array<std::string_view>(
+      {"\x89PNG", "\xff\xd8\xff", "GIF87a", "GIF89a", "%PDF-", "\xd0\xcf\x11\xe0", "SQLite format 3"});
+  return std::ranges::any_of(kSignatures, [start](std::string_view one) { return start.starts_with(one); });
+}
+
 Result<bool> LineSplitter::begin(std::string_view& rest, bool ended) {
   if (!ended && !shows_encoding(rest)) return false;
   if (is_compressed_text(rest))

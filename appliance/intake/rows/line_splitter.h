@@ -30,6 +30,9 @@ inline Alert line_endings_alert() {
 inline constexpr const char* kMissingLineEnding =
     "the last line has no ending, so it may be cut; if the logger omits that ending, set `needs_line_ending = false`";
 
+// PNG, JPEG, GIF, PDF, an old Excel workbook, or an SQLite database.
+bool has_binary_signature(std::string_view start);
+
 // Also in UTF-16.
 inline bool ends_with_line_ending(std::string_view text) {
   if (text.ends_with('\0')) text.remove_suffix(1);

@@ -291,6 +291,26 @@ TEST_F(InitSample, TitlesInTheShapeOfATable_AreNotTakenForIt) {
                   R"({"time":"10:10","temp":0.5})");
 }
 
+TEST_F(InitSample, BinaryFileOrIndentedJson_IsNotFollowed_UnlikeAnyLog) {
+  using namespace std::string_literals;
+  const auto refuses = [&](const std::string& text, const char* part) {
+    write_file("in/data", text);
+    const ProgramAnswer answer = shell_.run("holdfast init refused --from in/data --follow --to out");
+    EXPECT_EQ(answer.code, 2) << text;
+    EXPECT_CONTAINS(answer.err, part);
+  };
+  refuses("SQLite format 3\0\x10\nrest\n"s, "sqlite-outbox");
+  refuses("RIFF\x10\0\x01\x05\n\x07\0\x11\n"s, "is not text");
+  refuses("[\n  {\n    \"t\": 1\n  },\n  {\n    \"t\": 2\n  }\n]\n", "several lines");
+  refuses("[{\"t\":1},\n{\"t\":2}]\n", "several lines");
+  for (const std::string& text :
+       {"\xff\xfe\x16\x04\x16\x04\n\0"s, "on\n\0\0\0\0off\n"s, "\x02on\x03\n"s, "{\"t\":1}\n"s}) {
+    fs::remove_all(shell_ / "box");
+    write_file("in/data", text);
+    shell_.init("box --from in/data --follow --to out");
+  }
+}
+
 TEST_F(InitSample, UnitsInAnotherEncoding_AreNotMadeARow) {
   const std::string text = "Probe\nDay,Temp,Volts\nYYYY-MM-DD,\xb0,V\n2026-03-01,8.5,12\n2026-03-02,8.6,12\n";
   EXPECT_CONTAINS(follow(text, "--to out"), R"({"Day":"2026-03-01","Temp":8.5,"Volts":12})");

@@ -8,8 +8,10 @@
 #include "appliance/cli/setup/sample/survey_steps.h"
 #include "appliance/intake/drop_directory.h"
 #include "appliance/service/terminal/terminal_text.h"
+#include "forwarder/encoding/json_text.h"
 #include "forwarder/settings/config_table.h"
 #include "spool/base/ascii.h"
+#include "spool/base/text_encoding.h"
 
 namespace holdfast {
 namespace {
@@ -110,6 +112,38 @@ Result<void> settle_layout(InitPlan& plan, SampledFiles& files) {
                   blocked->start.path, blocked->problem));
 }
 
+// A power loss leaves NUL bytes in a log, and some instruments frame their lines with control characters.
+bool is_binary_file(const SampledFile& file, const Charset& encoding) {
+  const std::string_view text = as_text(file.start.bytes);
+  if (has_binary_signature(text)) return true;
+  if (encoding.is_utf16() || detect_encoding(text) != TextEncoding::utf8) return false;
+  const auto zeros = std::ranges::count(text, '\0');
+  const auto controls =
+      std::ranges::count_if(text, [](char c) { return c == 1 || (c > 3 && c < '\t') || (c > '\r' && c < '\x1a'); });
+  return zeros > 0 && 25 * controls > std::ssize(text) - zeros;
+}
+
+bool is_json_on_several_lines(const SampledFile& file) {
+  const std::vector<std::string>& lines = file.rows.payloads;
+  if (lines.size() < 2) return false;
+  const std::string_view first = bare_json_text(lines.front()), text = bare_json_text(as_text(file.start.bytes));
+  return first == "[" || first == "{" || first == "[{" || (!JsonView(text).error() && JsonView(first).error());
+}
+
+Result<void> check_files_have_lines(const InitPlan& plan, const SampledFiles& files) {
+  if (plan.split != "lines" || plan.sample.keeps_layout || files.empty()) return {};
+  const auto is_binary = [&](const SampledFile& file) { return is_binary_file(file, plan.sample.format.encoding); };
+  if (std::ranges::all_of(files, is_binary))
+    return input_error(files.front().start.path +
+                       " is not text, so it has no lines. To send whole files, leave out --follow and --split. For the "
+                       "rows of a SQLite database, see the example sqlite-outbox");
+  if (plan.sample.guesses_split && is_json_on_several_lines(files.front()))
+    return input_error(files.front().start.path +
+                       " is one JSON value on several lines. Let its writer append one object per line, or give "
+                       "--keep-files in place of --follow to send the whole file after each change");
+  return {};
+}
+
 // As lines of text, such rows would have neither fields nor their time.
 Result<void> check_lines_are_no_table(const InitPlan& plan, const SampledFiles& files) {
   if (plan.split != "lines" || !plan.sample.guesses_split || plan.sample.has_typed_columns || !uses_fields(plan))
@@ -137,6 +171,7 @@ Result<SampledFiles> read_files(InitPlan& plan, PresentFiles& read, const Ask& a
   choose_format(plan, files);
   read_sampled_files(files, plan.sample.format, plan.follows);
   HOLDFAST_TRY(settle_encoding(plan, files, ask));
+  HOLDFAST_TRY(check_files_have_lines(plan, files));
   HOLDFAST_TRY(settle_layout(plan, files));
   HOLDFAST_TRY(check_lines_are_no_table(plan, files));
   read.format = plan.sample.format;

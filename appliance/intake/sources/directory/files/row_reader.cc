@@ -162,6 +162,10 @@ Result<bool> RowReader::inspect_start(File& file, bool ended, RowChunk& chunk) {
     chunk.not_text = Error{ErrorKind::invalid, "the text is compressed with bzip2; decompress it first"};
     return false;
   }
+  if (options_->split_lines && has_binary_signature(text)) {
+    chunk.not_text = Error{ErrorKind::invalid, "the file is not text; leave it out with `exclude`"};
+    return false;
+  }
   const Result<void> dated =
       is_unchecked ? refuse_unread_time(options_->format(), options_->name, text, ended) : Result<void>();
   if (!dated) {

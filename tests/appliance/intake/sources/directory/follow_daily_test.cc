@@ -165,6 +165,13 @@ TEST_F(FollowDaily, DroppedFileThatIsCutAnywhereInALine_HasABadRow_OnlyWithTheKe
     EXPECT_EQ(rows_of_dropped_file(options, fmt::format("{}{}{}", first, last, ending)), whole);
 }
 
+TEST_F(FollowDaily, DatabaseAmongLogs_IsBlocked) {
+  write("weewx.sdb", "SQLite format 3\nfragment\n");
+  write("log", "one\n");
+  EXPECT_EQ(after(), "one\n");
+  EXPECT_TRUE(has_alert("not text")) << alerts();
+}
+
 TEST_F(FollowDaily, LoggerThatOmitsItsLastEnding_LosesNoDay_AcrossRestarts) {
   for (const std::string day : {"0301", "0302", "0303", "0304"}) {
     begin(day + ".log", day);
