@@ -99,7 +99,7 @@ void add_csv_remark(std::string& remarks, std::string_view more) {
 }
 
 Result<std::optional<CsvSplitter>> CsvSplitter::open(const CsvOptions& options, std::string_view start, bool ended,
-                                                     std::optional<Error>* missing_header) {
+                                                     std::optional<Error>* missing_header, std::size_t sent_bytes) {
   ended = ended && start.size() <= kCsvStartBytes;
   start = start.substr(0, kCsvStartBytes);
   if (has_binary_signature(start))
@@ -118,7 +118,7 @@ Result<std::optional<CsvSplitter>> CsvSplitter::open(const CsvOptions& options, 
     CsvSplitter splitter(options, lines, *std::move(layout));
     splitter.titles_ = csv_titles(lines, text, splitter.layout_.header_line);
     HOLDFAST_TRY(splitter.survey(rows, ended));
-    HOLDFAST_TRY(splitter.check_rows(rows, ended));
+    HOLDFAST_TRY(splitter.check_rows(rows, ended, start.size() - std::min(start.size(), sent_bytes)));
     return std::optional(std::move(splitter));
   }
   if (ended || start.size() < kCsvStartBytes) return std::optional<CsvSplitter>();
@@ -163,13 +163,13 @@ Result<void> CsvSplitter::survey(std::string_view rest, bool ended) {
 }
 
 // A wrong setting would otherwise quarantine every row, and the file would be deleted.
-Result<void> CsvSplitter::check_rows(std::string_view rest, bool ended) const {
+Result<void> CsvSplitter::check_rows(std::string_view rest, bool ended, std::size_t unsent_bytes) const {
   CsvSplitter trial = *this;
   std::optional<CsvRow> first;
   for (std::uint64_t line = layout_.data_line; const auto row = trial.next(rest, line, ended, SIZE_MAX);) {
     if (row->problem != nullptr) continue;
     if (row->time.problem.empty() && !row->is_undecoded) return {};
-    if (!first) first = row;
+    if (!first && rest.size() < unsent_bytes) first = row;
   }
   if (!first) return {};
   if (first->is_undecoded) return undecodable_csv_line(reader_.lines(), first->line);

@@ -61,8 +61,10 @@ class CsvSplitter {
   // now or later. Returns nothing if there is no row to decide by: a growing file waits, and an ended one is empty.
   // An error blocks the file, and its text has the remedy. A growing file may pass later, so try again when it changes.
   // If all lines so far may be titles, `missing_header` gets the error to report in case no header follows.
+  // The rows within `sent_bytes` are no reason to block the file.
   static Result<std::optional<CsvSplitter>> open(const CsvOptions& options, std::string_view start, bool ended,
-                                                 std::optional<Error>* missing_header = nullptr);
+                                                 std::optional<Error>* missing_header = nullptr,
+                                                 std::size_t sent_bytes = 0);
 
   const CsvLayout& layout() const { return layout_; }
   // The start of the lines above the header, in UTF-8 if they can be decoded.
@@ -106,8 +108,8 @@ class CsvSplitter {
   RowTime time_of(CsvCells cells, RowTimeOrder& order) const;
   // Finds how the first rows write numbers, and whether they have a date.
   Result<void> survey(std::string_view rest, bool ended);
-  // Fails if there are rows, but none that can be decoded and has a valid time.
-  Result<void> check_rows(std::string_view rest, bool ended) const;
+  // Fails if a row ends in the last `unsent_bytes`, but no row at all can be decoded and has a valid time.
+  Result<void> check_rows(std::string_view rest, bool ended, std::size_t unsent_bytes) const;
 
   CsvOptions options_;
   CsvLayout layout_;

@@ -139,7 +139,7 @@ Result<bool> anchors_hold(File& file, const FilePosition& position) {
   return anchor_holds(file, position, position.tail);
 }
 
-Result<bool> RowReader::inspect_start(File& file, bool ended, RowChunk& chunk) {
+Result<bool> RowReader::inspect_start(File& file, std::uint64_t sent_bytes, bool ended, RowChunk& chunk) {
   // A writer that keeps its offset after a truncation leaves zeros of any length before the header.
   std::uint64_t hole = 0;
   Result<Bytes> start = read_bytes_at(file, 0, kAnchorBytes);
@@ -179,13 +179,14 @@ Result<bool> RowReader::inspect_start(File& file, bool ended, RowChunk& chunk) {
   if (!begun.ok() || !*begun) return false;
   RowCursor first{hole + text.size() - rest.size(), 1};
   if (options_->csv) {
-    auto opened =
-        CsvSplitter::open(*options_->csv, text, ended && hole + text.size() >= chunk.file_size, &chunk.missing_header);
+    const bool is_whole = hole + text.size() >= chunk.file_size;
+    const auto sent = static_cast<std::size_t>(is_whole ? sent_bytes - std::min(sent_bytes, hole) : 0);
+    auto opened = CsvSplitter::open(*options_->csv, text, ended && is_whole, &chunk.missing_header, sent);
     if (!opened) chunk.not_text = chunk.missing_header = opened.error();
     if (!opened.ok() || !opened->has_value()) return false;
     csv_ = *std::move(opened);
     first = {hole + csv_->layout().data_offset, csv_->layout().data_line, csv_->state()};
-    const std::string_view rows = hole + text.size() < chunk.file_size ? "" : text.substr(csv_->layout().data_offset);
+    const std::string_view rows = is_whole ? text.substr(csv_->layout().data_offset) : "";
     columns_ = columns_checksum(csv_->layout()) ^ titles_checksum(*options_, csv_->titles(), rows);
   }
   lines_ = lines;
@@ -254,7 +255,9 @@ Result<RowChunk> RowReader::read(File& file, std::uint64_t size, RowCursor from,
   if (!knows_start_ || from.offset == 0 || (csv_ && from.line < kHeaderSearchLines)) {
     RowChunk without_rows = chunk;
     without_rows.is_last = true;
-    const auto found = inspect_start(file, ended, without_rows);
+    without_rows.skipped = from.csv.skipped;
+    if (from.offset > 0 && from.offset >= size) return without_rows;  // whatever the settings make of the sent rows
+    const auto found = inspect_start(file, from.offset, ended, without_rows);
     if (!found) return found.error();
     knows_start_ = *found || (knows_start_ && from.offset > 0 && !without_rows.not_text);
     if (!knows_start_) return without_rows;

@@ -92,7 +92,7 @@ class RowReader {
 
  private:
   // Finds the encoding and the header. False if the file does not show them.
-  Result<bool> inspect_start(File& file, bool ended, RowChunk& chunk);
+  Result<bool> inspect_start(File& file, std::uint64_t sent_bytes, bool ended, RowChunk& chunk);
   Result<void> resume_csv(File& file, const RowCursor& from);
   Result<void> add_last_remarks(File& file, std::uint64_t size, FileRow& row) const;
   // `rest` ends at the offset `end`. Advances `at`.

@@ -172,6 +172,26 @@ TEST_F(FollowDaily, DatabaseAmongLogs_IsBlocked) {
   EXPECT_TRUE(has_alert("not text")) << alerts();
 }
 
+TEST_F(FollowDaily, CorrectedSetting_BlocksOnlyAFileWithUnsentRows) {
+  split_csv();
+  options.csv->time.columns = {"time"};
+  write("plain", "time,v\n1772359200,1\n");
+  write("with-footer", "time,v\n1772359201,2\nEND\n\n");
+  run_again();
+  options.csv->time.columns = {"timestamp"};
+  write("new", "timestamp,v\n1772359202,3\n");
+  start();
+  source->begin_catch_up();
+  EXPECT_EQ(after(), "{\"timestamp\":1772359202,\"v\":3}\n");
+  EXPECT_EQ(alerts(), "");
+  EXPECT_EQ(source->catch_up().state, CatchUp::State::done);
+  for (const char* path : {"plain", "with-footer"}) {
+    append(path, "1772359203,4\n");
+    EXPECT_EQ(after(), "");
+  }
+  EXPECT_TRUE(has_alert("no row has a valid time")) << alerts();
+}
+
 TEST_F(FollowDaily, LoggerThatOmitsItsLastEnding_LosesNoDay_AcrossRestarts) {
   for (const std::string day : {"0301", "0302", "0303", "0304"}) {
     begin(day + ".log", day);
