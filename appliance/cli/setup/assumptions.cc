@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <vector>
 
+#include "appliance/cli/setup/init_input.h"
+
 namespace holdfast {
 
 std::string assumptions_text(const InitPlan& plan, WrittenParts written) {
@@ -17,7 +19,12 @@ std::string assumptions_text(const InitPlan& plan, WrittenParts written) {
       plan.to && plan.to->protocol == ServerUrl::Protocol::http && plan.preset == nullptr && !plan.writes_points;
   assume(plan.reads_instants() && plan.time_zone.empty() && !plan.needs_no_zone,
          "Times have an offset, or are Unix times. Others wait until their zone is set (--time-zone).");
-  // Files are examined, and a broker's or a stream's messages keep their time when they wait.
+  const bool has_undated_rows = written.sources && !plan.split.empty() && !plan.sample.rows.empty() &&
+                                dates_readings(plan) && !reads_times && !plan.sample.options.ignores_time;
+  assume(has_undated_rows, plan.split == "csv"
+                               ? "A row has the time of its file or its reading, not one of its own (--time-column)."
+                               : "A line has the time of its file or its reading, not one of its own (--time-field).");
+  // A broker's or a stream's messages keep their time when they wait.
   assume(written.sources && (writes_table || plan.writes_points) && !reads_times && plan.listen &&
              !plan.sample.options.ignores_time,
          "A reading has the time of its receipt, not one from its message (--time-field).");

@@ -311,6 +311,13 @@ TEST_F(InitSample, BinaryFileOrIndentedJson_IsNotFollowed_UnlikeAnyLog) {
   }
 }
 
+TEST_F(InitSample, RowsWhoseTimeIsNotFound_NameItsOption) {
+  const std::string text = "lat,stamp\n51.5,260314\n";
+  EXPECT_CONTAINS(follow(text, kToPoints), "(--time-column)");
+  EXPECT_EQ(follow(text, "--to out").find("--time-column"), std::string::npos);
+  EXPECT_EQ(follow("ts,n\n1774440300,1\n", kToPoints).find("--time-column"), std::string::npos);
+}
+
 TEST_F(InitSample, UnitsInAnotherEncoding_AreNotMadeARow) {
   const std::string text = "Probe\nDay,Temp,Volts\nYYYY-MM-DD,\xb0,V\n2026-03-01,8.5,12\n2026-03-02,8.6,12\n";
   EXPECT_CONTAINS(follow(text, "--to out"), R"({"Day":"2026-03-01","Temp":8.5,"Volts":12})");
