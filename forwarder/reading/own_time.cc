@@ -101,7 +101,8 @@ Result<OwnTime> read_number_without_unit(const TimeSyntax& syntax, std::string_v
   if (auto date = read_written_time(syntax, text); date.ok()) return date;
   // It lies in 1970 whatever its unit is.
   if (parse_decimal<std::int64_t>(whole).value_or(INT64_MAX) < kStartOf1971) return OwnTime{OwnTime::Type::implausible};
-  return bad_own_time("is a number whose unit is not evident; set `time_unit` or `time_format`");
+  // No unit gives it a recent date, so `time_unit` would turn a counter into a date in the 1970s.
+  return bad_own_time("is no recent Unix time in any unit; remove `time` if it is a counter, or set `time_format`");
 }
 
 }  // namespace

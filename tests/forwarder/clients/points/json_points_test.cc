@@ -205,7 +205,7 @@ TEST(JsonPoints, TimeFieldOfAnUnmarkedRecord_IsReadExactly_OrTheRecordIsRejected
                                   {"\"2026-09-21T16:13:20.5+02:00\"", "", " 1790000000500000000"},
                                   {"\"2026-09-21T16:13:20\"", berlin, " 1790000000000000000"},
                                   {"\"21.9.2026 14:13\"", ", time_format = '%d.%m.%Y %H:%M'", " 1789999980000000000"},
-                                  {"123456789012", "", "set `time_unit`"},
+                                  {"123456789012", "", "if it is a counter"},
                                   {"1790000001250", ", time_unit = 's'", "lies after the year 2261"},
                                   {"\"2026-10-25T02:30:00\"", berlin, " 1792888200000000000"},
                                   {"\"soon\"", "", "set `time_format`"},
