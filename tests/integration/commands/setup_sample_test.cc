@@ -318,6 +318,15 @@ TEST_F(InitSample, RowsWhoseTimeIsNotFound_NameItsOption) {
   EXPECT_EQ(follow("ts,n\n1774440300,1\n", kToPoints).find("--time-column"), std::string::npos);
 }
 
+TEST_F(InitSample, DateWhoseYearFirstIsTheFilesOwnDay_NeedsItsFormat) {
+  write_file("in/a.csv", "Time;v\n26.01.09 10:00;1\n26.01.09 10:01;2\n");
+  const std::string options = std::string(" --from in/a.csv --follow --time-zone UTC") + kToTable;
+  shell_.ok("touch -d 2026-01-09T11:00Z in/a.csv");
+  EXPECT_CONTAINS(shell_.run("holdfast init refused" + options).err, "'%d.%m.%y %H:%M' or '%y.%m.%d %H:%M'");
+  shell_.ok("touch -d 2026-03-09T11:00Z in/a.csv");
+  EXPECT_CONTAINS(shell_.init("box" + options), "2009-01-26 10:00:00Z");
+}
+
 TEST_F(InitSample, UnitsInAnotherEncoding_AreNotMadeARow) {
   const std::string text = "Probe\nDay,Temp,Volts\nYYYY-MM-DD,\xb0,V\n2026-03-01,8.5,12\n2026-03-02,8.6,12\n";
   EXPECT_CONTAINS(follow(text, "--to out"), R"({"Day":"2026-03-01","Temp":8.5,"Volts":12})");

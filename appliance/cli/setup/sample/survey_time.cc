@@ -91,10 +91,30 @@ std::optional<bool> ask_without_default(const Ask& ask, const std::string& quest
   return answer ? std::optional(ascii_lower(answer->front()) == 'y') : std::nullopt;
 }
 
+// "27.01.09" is taken for the year 2009. Returns the format with the year first if only that gives the week in which
+// the file was written.
+std::optional<std::string> format_with_year_first(const FoundTime& time, const FileStart& file) {
+  constexpr std::string_view kDayFirst = "%d.%m.%y";
+  const std::size_t at = time.formats.size() == 1 ? time.formats.front().find(kDayFirst) : std::string::npos;
+  if (at == std::string::npos) return std::nullopt;
+  const auto fits_file = [&](const std::string& text) {
+    Result<TimeFormat> format = TimeFormat::parse(text);
+    if (!format) return false;
+    TimeSyntax syntax;
+    syntax.format = *std::move(format);
+    const Result<OwnTime> own = read_own_time(syntax, time.example, 0);
+    return own.ok() && std::chrono::abs(Nanoseconds(own->first_ns - file.modified_ns)) < std::chrono::days(7);
+  };
+  std::string other = time.formats.front();
+  other.replace(at, kDayFirst.size(), "%y.%m.%d");
+  return fits_file(other) && !fits_file(time.formats.front()) ? std::optional(other) : std::nullopt;
+}
+
 // The time that all files state alike. Its `formats` are those that fit each of them.
 Result<std::optional<FoundTime>> find_common_time(const SampledFiles& files, const std::vector<std::string>& names,
                                                   const std::vector<std::string>& excluded = {}) {
   std::optional<FoundTime> common;
+  std::optional<std::string> year_first;
   const SampledFile *first = nullptr, *without = nullptr;
   const auto differ = [&](const SampledFile& other) {
     return input_error(
@@ -106,6 +126,7 @@ Result<std::optional<FoundTime>> find_common_time(const SampledFiles& files, con
     std::optional<FoundTime> own = find_row_time(file.rows.payloads, names, excluded);
     if (!own && file.has_rows()) without = &file;
     if (!own) continue;
+    if (!year_first) year_first = format_with_year_first(*own, file.start);
     if (!common) {
       common = std::move(own);
       first = &file;
@@ -118,6 +139,7 @@ Result<std::optional<FoundTime>> find_common_time(const SampledFiles& files, con
     if (own->doubtful.empty() || (common->is_constant && own->is_constant && own->example != common->example))
       common->doubtful.clear();
   }
+  if (common && year_first && common->formats.size() == 1) common->formats.push_back(*year_first);
   if (!common || without == nullptr) return common;
   if (without->rows.csv && names.empty()) return differ(*without);
   common->is_complete = false;
