@@ -257,7 +257,12 @@ void write_preset_intake(const Preset& preset, const InitPlan& plan, ConfigWrite
   if (plan.passes_on_logins) out.entry("relay = true", "store the client's login, for the server");
 }
 
-void write_point_time(const InitPlan& plan, ConfigWriter& out) {
+void write_point_keys(const InitPlan& plan, ConfigWriter& out) {
+  // `add` names its source, and its target may get the messages of others.
+  const auto is_rooted = [](const std::string& filter) { return filter.starts_with('/'); };
+  if (plan.writes_points && plan.reads_mqtt() && !plan.listen && plan.chosen_source_name.empty() &&
+      !plan.topics.empty() && std::ranges::all_of(plan.topics, is_rooted))
+    out.entry(R"(point = { measurement = "{2}" })", "the topics' first level is empty");
   if (plan.time_field.empty() || plan.has_source()) return;
   out.entry(fmt::format("point = {{ time = {}{} }}", config_string("field:" + plan.time_field), time_syntax(plan)),
             "a JSON message's own time");
@@ -270,7 +275,7 @@ void write_preset_target(const Preset& preset, const InitPlan& plan, const Serve
   if (!plan.default_path.empty()) out.set("default_path", plan.default_path, "for all but the clients' own writes");
   for (const PresetKey& key : preset.target_keys)
     out.entry(plan.is_gateway && key.at_gateway != nullptr ? key.at_gateway : key.assignment, key.comment);
-  write_point_time(plan, out);
+  write_point_keys(plan, out);
   if (plan.passes_on_logins) out.entry("relay = true", "send the client's login, unless one is set here");
 }
 
@@ -546,7 +551,7 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
       url.address += "{reading_query}";
     write_server(target_client(plan, url), out);
     out.entry(R"(keep_headers = ["Content-Type"])", "the producer's headers to send unchanged");
-    if (plan.writes_points) write_point_time(plan, out);
+    if (plan.writes_points) write_point_keys(plan, out);
     if (plan.inputs.has_csv && !plan.writes_points)
       out.set("content_type", "application/json", "CSV rows become JSON; remove this if you set body");
     out.set("#body", "envelope", R"(JSON with the subject and headers; or "lines"; default: "raw")");

@@ -327,6 +327,14 @@ TEST_F(InitSample, DateWhoseYearFirstIsTheFilesOwnDay_NeedsItsFormat) {
   EXPECT_CONTAINS(shell_.init("box" + options), "2009-01-26 10:00:00Z");
 }
 
+TEST_F(InitSample, TopicsThatAllBeginWithASlash_AreNamedByTheirSecondLevel) {
+  shell_.init(std::string("box --from mqtt://broker.example --topics '/home/#'") + kToPoints);
+  EXPECT_CONTAINS(config(), R"(point = { measurement = "{2}" })");
+  fs::remove_all(shell_ / "box");
+  shell_.init(std::string("box --from mqtt://broker.example --topics '/home/#,barn/#'") + kToPoints);
+  EXPECT_EQ(config().find("measurement ="), std::string::npos);
+}
+
 TEST_F(InitSample, UnitsInAnotherEncoding_AreNotMadeARow) {
   const std::string text = "Probe\nDay,Temp,Volts\nYYYY-MM-DD,\xb0,V\n2026-03-01,8.5,12\n2026-03-02,8.6,12\n";
   EXPECT_CONTAINS(follow(text, "--to out"), R"({"Day":"2026-03-01","Temp":8.5,"Volts":12})");
