@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "crypto/digest.h"
@@ -11,6 +12,7 @@
 #include "forwarder/reading/origin.h"
 #include "forwarder/settings/config_table.h"
 #include "forwarder/time/repeated_hour.h"
+#include "forwarder/time/time_parser.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -33,6 +35,20 @@ std::string cell_of_row(const JsonView& row, std::string_view column) {
   return std::string(cell->type == JsonType::string ? cell->decoded_string(buffer) : cell->text);
 }
 
+constexpr std::string_view kLineStartTime = "line_start";
+
+const char* source_time_rule(std::string_view value) {
+  return value == kLineStartTime ? nullptr : time_source_rule(value);
+}
+
+// The first word, perhaps in brackets, if it is a date with a time. Otherwise empty.
+std::string time_at_line_start(std::string_view line) {
+  if (line.starts_with('[')) line.remove_prefix(1);
+  line = line.substr(0, std::min(line.find_first_of(" \t]"), kLongestTimeText));
+  const WrittenTime written = parse_written_time(line).value_or(WrittenTime());
+  return std::string(written.date && written.time ? line : "");
+}
+
 // A bare number, a word or a line of text has no fields.
 bool may_have_fields(ByteView payload) {
   const std::string_view text = bare_json_text(as_text(payload));
@@ -51,8 +67,12 @@ const char* time_source_rule(std::string_view value) {
 std::shared_ptr<const SourceTime> SourceTime::read(ConfigTable& source) {
   auto time = std::make_shared<SourceTime>();
   ConfigTable::Texts texts;
-  source.texts("time", texts, time_source_rule, "is empty; add a source or remove the key", kMostTimeSources);
+  source.texts("time", texts, source_time_rule, "is empty; add a source or remove the key", kMostTimeSources);
   for (const std::string& text : texts) time->sources_.push_back(ValueSource::parse(text).value_or(ValueSource()));
+  if (std::ranges::count(texts, kLineStartTime) > 0) {
+    if (texts.size() > 1) source.complain("time", R"(cannot join "line_start" with another source)");
+    time->sources_.front().source_text = kLineStartTime;
+  }
   time->syntax_ = read_time_syntax(source);
   source.flag("time_optional", time->is_optional_);
   if (source.has("time_optional") && !source.has("time"))
@@ -92,6 +112,7 @@ Result<std::string> SourceTime::text_of(const Reading& reading) const {
     text.append(text.empty() ? "" : " ").append(buffer);
   }
   for (const ValueSource& source : sources_) {
+    if (source.source_text == kLineStartTime) return time_at_line_start(as_text(reading.envelope.payload));
     const std::string_view part = source.text(reading, buffer).value_or("");
     if (!part.empty()) {
       text.append(text.empty() ? "" : " ").append(part.substr(0, kLongestTimeText));

@@ -13,8 +13,8 @@ std::string assumptions_text(const InitPlan& plan, WrittenParts written) {
     if (holds) lines.push_back(line);
   };
   const bool writes_table = !plan.table.empty() && (written.target || written.table);
-  const bool reads_times =
-      plan.reads_instants() || std::ranges::any_of(plan.columns, &PlannedColumn::holds_producer_time);
+  const bool reads_times = plan.reads_instants() || plan.sample.has_time_at_line_start ||
+                           std::ranges::any_of(plan.columns, &PlannedColumn::holds_producer_time);
   const bool posts =
       plan.to && plan.to->protocol == ServerUrl::Protocol::http && plan.preset == nullptr && !plan.writes_points;
   assume(plan.reads_instants() && plan.time_zone.empty() && !plan.needs_no_zone,

@@ -181,6 +181,7 @@ void write_csv_keys(const InitPlan& plan, ConfigWriter& out) {
 }
 
 void write_message_time(const InitPlan& plan, ConfigWriter& out) {
+  if (plan.sample.has_time_at_line_start) out.set("time", "line_start", "a line's own time, if it begins with one");
   if (plan.time_field.empty()) return;
   std::vector<std::string> fields{"field:" + plan.time_field};
   for (const std::string& field : plan.sample.more_time_fields) fields.push_back("field:" + field);

@@ -41,6 +41,7 @@ struct SamplePlan {
   std::vector<std::string> more_time_fields;  // after the plan's `time_field`
   std::string local_time;                     // an example, if the time needs a zone
   bool is_time_optional = false;
+  bool has_time_at_line_start = false;
   OwnTimeKey own_time = OwnTimeKey::unset;
   std::optional<bool> needs_line_ending;  // unset: the key is not written
   bool has_cut_line = false;              // a present file's last line lacks the ending that the key requires

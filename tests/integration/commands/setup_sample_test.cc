@@ -335,6 +335,17 @@ TEST_F(InitSample, TopicsThatAllBeginWithASlash_AreNamedByTheirSecondLevel) {
   EXPECT_EQ(config().find("measurement ="), std::string::npos);
 }
 
+TEST_F(InitSample, LogLineThatBeginsWithATime_KeepsIt_AndOthersPass) {
+  write_file("in/a.log", "2026-03-02T10:00:00Z door opened\nno time\n[2026-03-02T11:00:01+01:00] door closed\n");
+  const std::string output = shell_.init(std::string("box --from in/a.log --follow") + kToPoints);
+  for (const char* part : {"door opened\" 1772445600", "value_str=\"no time\"", "door closed\" 1772445601"})
+    EXPECT_CONTAINS(output, part);
+  write_file("in/a.log", "door opened\n2026-03-02 is a Monday\n");
+  fs::remove_all(shell_ / "box");
+  shell_.init(std::string("box --from in/a.log --follow") + kToPoints);
+  EXPECT_EQ(config().find("line_start"), std::string::npos);
+}
+
 TEST_F(InitSample, UnitsInAnotherEncoding_AreNotMadeARow) {
   const std::string text = "Probe\nDay,Temp,Volts\nYYYY-MM-DD,\xb0,V\n2026-03-01,8.5,12\n2026-03-02,8.6,12\n";
   EXPECT_CONTAINS(follow(text, "--to out"), R"({"Day":"2026-03-01","Temp":8.5,"Volts":12})");

@@ -14,6 +14,7 @@
 #include "appliance/service/terminal/terminal_text.h"
 #include "forwarder/reading/source_time.h"
 #include "forwarder/settings/config_table.h"
+#include "forwarder/time/time_parser.h"
 #include "spool/base/ascii.h"
 #include "spool/base/text_encoding.h"
 
@@ -234,6 +235,19 @@ Result<void> use_found_time(InitPlan& plan, const FoundTime& time) {
   return {};
 }
 
+// As in "2026-03-02T10:00:00Z door opened". Such a time needs no question. A stack trace has many lines without one.
+bool lines_begin_with_instants(const InitPlan& plan) {
+  if (plan.split != "lines" || plan.listen) return false;
+  bool has_instant = false;
+  for (std::string_view line : plan.sample.rows) {
+    if (line.starts_with('[')) line.remove_prefix(1);
+    const WrittenTime time = parse_written_time(line.substr(0, line.find_first_of(" \t]"))).value_or(WrittenTime());
+    if (time.date && time.time && !time.offset) return false;
+    has_instant = has_instant || (time.date && time.time);
+  }
+  return has_instant;
+}
+
 Result<void> settle_time(InitPlan& plan, SampledFiles files, const Ask& ask) {
   const SamplePlan& sample = plan.sample;
   const bool is_typed = names_time(plan);
@@ -254,7 +268,10 @@ Result<void> settle_time(InitPlan& plan, SampledFiles files, const Ask& ask) {
     if (!*found) plan.sample.options.ignores_time = true;  // or `check` would find that field again
   }
   const FoundTime time = found ? found->value_or(FoundTime()) : FoundTime();
-  if (time.names.empty()) return {};
+  if (time.names.empty()) {
+    plan.sample.has_time_at_line_start = !is_typed && is_wanted && lines_begin_with_instants(plan);
+    return {};
+  }
   const std::string stated = stated_zone(*std::ranges::find_if(files, &SampledFile::has_rows), time.names);
   const bool is_clear = time.formats.size() == 1 && (!time.is_local || !stated.empty() || sample.has_typed_zone);
   const bool is_needed =
