@@ -10,6 +10,7 @@ from readings_contract import USUAL_TIME_NAMES
 from readings_inputs import KINDS, ZONES, Kind, Phase
 from readings_model import Feed, Mistake, Store, Timing, Transport
 from readings_resends import resend_kinds
+from readings_rows import with_row_kinds
 from readings_servers import MOSQUITTO, NATS, PROGRAMS
 from readings_states import with_states
 
@@ -103,7 +104,7 @@ def draw_plan(seed: int) -> Plan:
     return Plan(
         site=f"site{seed}",
         way=way,
-        feeds=with_states(feeds, seed),
+        feeds=with_states(with_row_kinds(feeds), seed),
         outage_from=dice.choice([Phase.BEFORE_START, Phase.BEFORE_START, Phase.STOPPED]),
         cuts_uplink=way is not Way.DIRECT and dice.random() < 0.5,
         loses_replies=dice.random() < 0.5,
