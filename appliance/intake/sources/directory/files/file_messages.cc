@@ -169,6 +169,7 @@ Incoming FileMessages::next() {
   add_line_headers(message, row, id_of(row));
   message.payload = std::move(row.payload);
   message.origin.sequence += row.line;
+  incoming.continues_file = origin_.sent_bytes > 0;
   if (row.is_bad) incoming.unreadable = Reason::bad_row;
   return incoming;
 }
