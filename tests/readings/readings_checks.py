@@ -103,11 +103,11 @@ def expectations(destination: Destination, senders: Sequence[Sender]) -> Iterato
 
 def disorder(expected: list[Expected]) -> Iterator[Fault]:
     """Of two live messages with one subject and the same own time, or none, the later must have the later time."""
-    latest: dict[tuple[str, int | None, str], Expected] = {}
+    latest: dict[tuple[str, int | None], Expected] = {}
     for one in expected:
         if one.found is None or one.sender.feed.has_files:
             continue
-        group = subject(one.sender.feed, one.reading), one.reading.own_time, one.reading.run
+        group = subject(one.sender.feed, one.reading), one.reading.own_time
         previous = latest.get(group)
         if previous and previous.found and previous.reading is not one.reading:
             if previous.found.time >= one.found.time:

@@ -55,6 +55,9 @@ class Phase(Enum):
     STOPPED = 2  # the device has been killed
     SECOND_RUN = 3
     REJECTED = 4  # whenever a rejected record waits for a good one; a kind that asks for this also causes a requeue
+    # These occur only if a kind asks for them, after all earlier readings have arrived and the device has stopped.
+    BEFORE_SYNC = 5  # each time, `sync` follows
+    RESTARTED = 6
 
 
 RUNS = (Phase.FIRST_RUN, Phase.SECOND_RUN)
@@ -262,16 +265,19 @@ def queries(sender: Sender) -> Script:
 
 @kind(has_coarse_times, 3)
 def equal_times(sender: Sender) -> Script:
-    """A radio receiver reports all its sensors under one subject. The last time continues in the next run."""
-    instant = sender.tick()
-    for phase in RUNS:
+    """A radio receiver reports all its sensors under one subject. One time continues through every kind of restart."""
+    feed = sender.feed
+    late, instant = sender.tick(), sender.tick()
+    for phase in (*RUNS, *[Phase.BEFORE_SYNC] * 2 * feed.has_files, Phase.RESTARTED):
         yield phase
-        sender.send([replace(sender.object(at=instant), run=phase.name) for _ in sender.some()])
-        # P3 and P4 have no memory across a restart, and a second has too few milliseconds for a checksum. Only a
-        # followed CSV file's position has the count of its rows.
-        is_counted = sender.feed.transport is Transport.FOLLOWED and sender.feed.has_rows
-        if not is_counted and sender.feed.store is Store.THINGSBOARD:
-            instant = sender.tick()
+        if phase not in RUNS and feed.mistake:
+            late, instant = sender.tick(), sender.tick()  # a correction of the time keys begins new groups
+        times = [instant for _ in sender.some()] + [late, instant] * sender.dice.randint(0, 1)
+        readings = [sender.object(at=at) for at in times]
+        if feed.transport is Transport.FOLLOWED and not feed.mistake:  # an equal row is another reading
+            readings.append(replace((sender.readings or readings)[0]))
+        may_repeat = phase is Phase.RESTARTED and not (feed.has_files or feed.store.is_sql or feed.mistake)
+        sender.send(readings, repeats=sender.readings[-1:] * may_repeat)
 
 
 @kind(lambda feed: feed.timing is not None and not feed.has_files and not feed.store.is_sql, 2)

@@ -177,7 +177,6 @@ class Reading:
     stamp: dict[str, str | int] = field(default_factory=dict)  # the members or cells that state a time
     query: dict[str, str] = field(default_factory=dict)
     is_retained: bool = False
-    run: str = ""  # if set, its order among readings with the same own time holds only within that run
     # It was received between these times.
     sent_at: int = 0
     stored_by: int = 0

@@ -87,6 +87,10 @@ class Scenario:
             self.requeue()
             self.await_delivery()
             self.check()
+        if Phase.RESTARTED in self.scripts.values() and not self.faults:
+            self.send_through_restarts()
+            self.await_delivery()
+            self.check()
         if self.plan.refill is not Refill.NONE and self.mistake is not Mistake.WRONG_ZONE and not self.faults:
             self.refill(self.plan.refill, [])
             self.check()
@@ -151,6 +155,18 @@ class Scenario:
         self.await_intake()
         self.failing_link.change(Condition.UP)
         self.note("the outage has ended")
+
+    def send_through_restarts(self) -> None:
+        self.device.stop()
+        for source in self.sources:
+            source.disconnect()
+        while Phase.BEFORE_SYNC in self.scripts.values():
+            self.enter(Phase.BEFORE_SYNC)
+            self.device.run("sync")
+            self.note("ran sync")
+        self.start_device()
+        self.enter(Phase.RESTARTED)
+        self.await_intake()
 
     def start_device(self) -> None:
         self.device.start()
