@@ -16,6 +16,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   };
   (void)item_api_of(text);
   CHECK(!is_web_page("", text) || is_web_page("text/html", text));
+  CHECK(!is_html_document(text) || is_web_page("", text));
   CHECK(count_otlp_items(text, ItemApi::otlp_metrics) <= size);
   const BulkProgress half{{true, false, true, false}, {false, true, false, false}, "{}", true};
   const auto four = [] { return std::size_t{4}; };

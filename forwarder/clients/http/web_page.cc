@@ -3,11 +3,32 @@
 #include "spool/base/ascii.h"
 
 namespace holdfast {
+namespace {
 
-bool is_web_page(std::string_view content_type, std::string_view body) {
+std::string_view trimmed_page(std::string_view body) {
   constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
   if (body.starts_with(kByteOrderMark)) body.remove_prefix(kByteOrderMark.size());
-  body = trim_ends(body, kWhiteSpace);
+  return trim_ends(body, kWhiteSpace);
+}
+
+}  // namespace
+
+bool is_html_document(std::string_view body) {
+  body = trimmed_page(body);
+  while (body.starts_with("<!--") || body.starts_with("<?")) {
+    const std::string_view closing = body[1] == '!' ? "-->" : "?>";
+    const std::size_t end = body.find(closing);
+    if (end == std::string_view::npos) return false;
+    body = trim_ends(body.substr(end + closing.size()), kWhiteSpace);
+  }
+  const auto begins_with_tag = [body](std::string_view tag) {
+    return equal_ignoring_case(body.substr(0, body.find_first_of("> \t\r\n", tag.size())), tag);
+  };
+  return begins_with_tag("<!doctype html") || begins_with_tag("<html");
+}
+
+bool is_web_page(std::string_view content_type, std::string_view body) {
+  body = trimmed_page(body);
   // Protobuf can begin with a line feed and the length '<', but OTLP's does not continue like a tag.
   const char name = body.size() > 1 && body.front() == '<' ? ascii_lower(body[1]) : '\0';
   if (name == '!' || name == '?' || (name >= 'a' && name <= 'z')) return true;

@@ -36,18 +36,22 @@ RequiredProof required_proof(const HttpTargetOptions& options, const HttpRequest
   }
   const bool is_known =
       item_api_of(url) != ItemApi::none || is_influx_write_url(url) || is_remote_write(options, request);
-  return is_known ? RequiredProof::no_web_page : RequiredProof::none;
+  if (is_known) return RequiredProof::no_web_page;
+  return options.relay ? RequiredProof::none : RequiredProof::no_html_document;
 }
 
 std::optional<Outcome> hold_without_proof(RequiredProof proof, const HttpResponse& response) {
   if (proof == RequiredProof::none || response.status == 204) return std::nullopt;
   const bool is_page =
-      response.header("Refresh") || is_web_page(response.header("Content-Type").value_or(""), response.body);
-  if (!is_page && proof == RequiredProof::no_web_page) return std::nullopt;
+      proof == RequiredProof::no_html_document
+          ? is_html_document(response.body)
+          : response.header("Refresh") || is_web_page(response.header("Content-Type").value_or(""), response.body);
+  if (!is_page && proof != RequiredProof::status_204) return std::nullopt;
   return with_detail(
       hold_lane("unexpected_answer"),
       is_page ? "the response is a web page, which confirms nothing; check url, and look for a sign-in page or a "
-                "captive portal. If the endpoint does confirm with that page, set a body pattern in expect"
+                "captive portal. If the endpoint does confirm with that page, name some of its text, as in "
+                "expect = { body = \"*Saved*\" }"
               : fmt::format("InfluxDB confirms a write with status 204; check url. If this server confirms with {0}, "
                             "set expect = {{ statuses = [{0}] }}. If it takes no line protocol, set body = \"raw\"",
                             response.status));

@@ -1,5 +1,5 @@
-// What a success must look like in the protocols that holdfast knows, so that a sign-in page or a wrong server does not
-// confirm their requests. Any other endpoint may confirm with any body. Pure.
+// What a success must look like, so that a sign-in page or a wrong server does not confirm a request. The protocols
+// that holdfast knows allow less than other endpoints. Only a relayed request may get a whole page. Pure.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,7 @@
 
 namespace holdfast {
 
-enum class RequiredProof : std::uint8_t { none, no_web_page, status_204 };
+enum class RequiredProof : std::uint8_t { none, no_html_document, no_web_page, status_204 };
 
 // What the configuration's `expect` leaves open.
 RequiredProof required_proof(const HttpTargetOptions& options, const HttpRequest& request);

@@ -101,6 +101,7 @@ TEST_P(SignInPage, ConfirmsNothing_AndTheRecordArrivesLater) {
 INSTANTIATE_TEST_SUITE_P(
     Protocols, SignInPage,
     testing::Values(KnownProtocol{"Influxdb", "--preset influxdb", "?db=a", "/pump", "", 204},
+                    KnownProtocol{"PlainEndpoint", "", "/api/readings", "/pump", "", 200},
                     KnownProtocol{"WriteUrl", "", "/write?db=a", "/pump", "", 204},
                     KnownProtocol{"Otlp", "--preset otlp", "", "/v1/logs", "", 200},
                     KnownProtocol{"Prometheus", "--preset prometheus", "/push", "/metrics", "", 200},
@@ -110,10 +111,10 @@ INSTANTIATE_TEST_SUITE_P(
                                   "X-Prometheus-Remote-Write-Version: 0.1.0\r\n", 204}),
     [](const auto& one) { return one.param.name; });
 
-TEST_F(HttpProtocols, PlainEndpoint_MayConfirmWithAPage) {
+TEST_F(HttpProtocols, RelayedRequest_MayBeConfirmedWithAPage) {
   respond_with(html_answer("<html><p>Saved</p></html>"));
-  start("", "/save.php");
-  ASSERT_EQ(submit("POST", "/pump", "21.5").status, 201);
+  start("--relay");
+  ASSERT_EQ(submit("POST", "/save.php", "21.5").status / 100, 2);
   EXPECT_TRUE(reaches("delivered", 1));
 }
 

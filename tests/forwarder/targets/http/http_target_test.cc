@@ -197,6 +197,25 @@ TEST(HttpTarget, WhateverGoesWrong_NothingIsLost_NothingFalselyDelivered_AndItRe
   }
 }
 
+TEST(HttpTarget, HtmlDocument_ConfirmsOnlyIfExpected_AndOtherBodiesDo) {
+  HttpInbox inbox(Takes::raw);
+  HttpTargetOptions options = http_options(inbox.url());
+  const auto confirms = [&](const char* body) {
+    inbox.answer_all(said(200, {{"Content-Type", "text/html"}}, body));
+    HttpTarget target(options);
+    return deliver(target, records(1)).count(OutcomeKind::delivered) == 1;
+  };
+  for (const char* body : {"", "Data saved", "<p>Data saved</p>", "<?xml version='1.0'?>\n<ok/>", "<htmlResult/>",
+                           "<!DOCTYPE reply><reply/>", "<!-- <html>", R"({"echo":"<html>"})"})
+    EXPECT_TRUE(confirms(body)) << body;
+  for (const char* body : {"<!doctype html>Sign in", "\xEF\xBB\xBF\r\n<HTML lang=en>", "<html",
+                           "<!-- licence -->\n<!DOCTYPE html>", "<?xml version='1.0'?><html\nxmlns='x'>"})
+    EXPECT_FALSE(confirms(body)) << body;
+  options.expect.body = "*Data saved*";
+  EXPECT_TRUE(confirms("<html>Data saved</html>"));
+  EXPECT_FALSE(confirms("<html>Sign in</html>"));
+}
+
 TEST(HttpTarget, ARefusalThatIsNotTheRecords_EndsTheDelivery) {
   for (const int status : {401, 404, 407, 429, 301}) {
     HttpStub stub([&](const StubRequest&) { return said(status); });
