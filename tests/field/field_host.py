@@ -186,7 +186,7 @@ class Host(Service):
         self.alerts_seen.update({alert["code"]: alert["text"] for alert in alerts})
 
     def sync(self, timeout_s: int, *options: str) -> Json:
-        report = self.run("sync", "--json", "--timeout", f"{timeout_s}s", *options, allow=[TRY_AGAIN]).json()
+        report = self.run("sync", "--json", "--timeout", f"{timeout_s}s", *options, allow=[1, TRY_AGAIN]).json()
         self.note_alerts(report["warnings"])
         return report
 

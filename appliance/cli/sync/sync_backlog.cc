@@ -97,7 +97,8 @@ std::vector<SyncSource> parse_sync_sources(const Json& response) {
     sources.push_back({source["name"].text(), enum_named<SyncSourceState>(kSyncSourceStates, source["state"]),
                        source["text"].text(),
                        source["target"].is_null() ? std::nullopt : std::optional(source["target"].text()),
-                       source["ready_in_s"].number(), source["found_loss"].flag(), source["awaited_join"].count()});
+                       source["ready_in_s"].number(), source["found_loss"].flag(), source["awaited_join"].count(),
+                       source["is_server"].flag()});
   }
   return sources;
 }
@@ -139,6 +140,7 @@ SyncBacklog parse_sync_backlog(const Json& response, const std::string& only_tar
                       .quarantined = totals["quarantined"].count(),
                       .dropped = totals["expired"].count() + totals["discarded"].count() + totals["lost"].count(),
                       .lost = totals["lost"].count(),
+                      .has_incomplete_refill = response["refill_incomplete"].flag(),
                       .clock_is_unset = clock["now"].text() < "2020",
                       .clock_is_trusted = clock["trusted"].flag(),
                       .knows_time = clock["trusted"].flag() || !clock["true_time"].is_null(),

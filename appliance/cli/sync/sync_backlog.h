@@ -77,6 +77,7 @@ struct SyncSource {
   double ready_in_s = 0;
   bool found_loss = false;
   std::uint64_t awaited_join = 0;  // if only joins are left: the sequence of the newest closing piece (P6)
+  bool is_server = false;          // it is no directory
 };
 
 struct SyncBacklog {
@@ -85,6 +86,7 @@ struct SyncBacklog {
   bool is_local = false;     // this sync delivers by itself
   bool is_rebuilding = false, is_reconciling = false;
   std::uint64_t quarantined = 0, dropped = 0, lost = 0;  // the spool's totals; `dropped` includes `lost`
+  bool has_incomplete_refill = false;                    // that no earlier sync has reported
   bool clock_is_unset = false, clock_is_trusted = false, knows_time = false;
   BytesLeft bytes{};
   std::vector<SyncTarget> targets{};

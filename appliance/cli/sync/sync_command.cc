@@ -88,7 +88,14 @@ void pause_unless_stopped(const std::stop_token& stop, Nanoseconds pause) {
 int sync_exit_code(const Json& result) {
   if (!result["delivered"].flag() && result["outcome"].text() != "limit") return kExitTemporary;
   const auto found_loss = [](const Json& source) { return source["found_loss"].flag(); };
-  return std::ranges::any_of(result["sources"].list(), found_loss) ? kExitFailed : kExitGood;
+  // A target may reject a record before the first response, from which the quarantine is counted.
+  const auto has_rejected = [](const Json& target) {
+    return target["required"].flag() && target["rejected_records"].count() > 0;
+  };
+  const bool is_missing_data = result["quarantined_records"].count() > 0 || result["refill_incomplete"].flag() ||
+                               std::ranges::any_of(result["targets"].list(), has_rejected) ||
+                               std::ranges::any_of(result["sources"].list(), found_loss);
+  return is_missing_data ? kExitFailed : kExitGood;
 }
 
 // Returns the result of sync_tracker.h.
@@ -175,9 +182,12 @@ Result<Json> sync_without_spool(const Config& config, const SyncOptions& options
   const Json survey = options.spool_only ? Json() : survey_before_user_switch(config, kSourceResponseLimit);
   const auto needs_spool = [](const Json& source) { return source["reachable"].flag() && may_have_waiting(source); };
   if (std::ranges::any_of(survey.list(), needs_spool)) return Json();
-  SyncTracker tracker("", Nanoseconds(0));
-  tracker.sources().note_survey(survey);
-  tracker.note_counts({}, Nanoseconds(0));
+  SyncTracker tracker("", Nanoseconds(0), /*spool_only=*/true);  // so that note() keeps the surveyed sources
+  for (const Json& fields : survey.list()) {
+    const auto source = std::ranges::find(config.sources, fields["name"].text(), &SourceConfig::name);
+    tracker.sources().note_survey(fields, source->type->name != "directory");
+  }
+  tracker.note({}, Nanoseconds(0));
   return tracker.result(Nanoseconds(0), false, "");
 }
 
@@ -251,12 +261,12 @@ void add_sync_command(CommandTree& tree) {
   const auto options = std::make_shared<SyncOptions>();
   CLI::App* command =
       tree.add_configured(tree.root(), "sync", "Deliver the backlog now and wait for the result",
-                          "  holdfast sync\n  holdfast sync --target hub --timeout 2m && poff satellite\n\n"
+                          "  holdfast sync\n  holdfast sync --target hub --timeout 2m; poff satellite\n\n"
                           "Delivers what waits in the spool and at the sources, with or without the\n"
                           "service. Respects the hours, rate and budget of uplinks;\n"
                           "`holdfast uplink open` overrides hours and budget.\n"
-                          "Exit codes: 0 delivered, 1 a source has found a loss, 2 usage or\n"
-                          "configuration error, 75 not delivered.");
+                          "Exit codes: 0 delivered, 1 records were quarantined or lost, or a refill\n"
+                          "is incomplete, 2 usage or configuration error, 75 not delivered.");
   command
       ->add_option_function<std::string>(
           "--target", [&target = options->target](const std::string& name) { target = name; },

@@ -19,8 +19,8 @@ class SyncSources {
   // Returns whether a source may have committed records of this sync's backlog since the previous response.
   // With `only_target`, a gateway source counts only if it uses that target.
   bool note(const SyncBacklog& backlog, Nanoseconds now, Nanoseconds time_left, const std::string& only_target = {});
-  // Instead of note(), if no source is started (source_survey.h).
-  void note_survey(const Json& survey);
+  // Instead of note(), for each entry of a survey (source_survey.h) if no source is started.
+  void note_survey(const Json& entry, bool is_server);
 
   // Whether to send `source catch-up`. Until it has succeeded, the responses are about an earlier sync.
   bool must_ask() const;
@@ -28,7 +28,7 @@ class SyncSources {
 
   // `spool_drains`: a full spool may yet get space.
   bool worth_waiting_for(Nanoseconds now, bool spool_drains) const;
-  // Whether nothing is left at a source that could be reached.
+  // Whether nothing is left at any source, except perhaps in a directory that is absent.
   bool is_complete() const;
   // The field `sources` of `sync --json`.
   Json result() const;
@@ -38,6 +38,7 @@ class SyncSources {
   struct TrackedSource {
     std::optional<State> state;  // empty before its first response
     std::string text;
+    bool is_server = false;
     Nanoseconds since{0};  // in this state
     bool was_reached = false;
     std::optional<Nanoseconds> lost_at{};  // a new connection that reads nothing does not end the loss
@@ -47,7 +48,7 @@ class SyncSources {
 
     // The wait for a join is a wait for its target.
     bool has_committed_all() const { return state == State::done || awaited_join != 0; }
-    // Even an error must last, because it may be from before the link came up.
+    // A card may be absent, but a server keeps its messages. The error must last, because it may be an old one.
     bool is_excused(Nanoseconds now) const;
   };
 

@@ -194,6 +194,7 @@ void SyncTracker::note_totals(const SyncBacklog& backlog, bool first) {
   quarantined_.note(backlog.quarantined, !first);
   dropped_.note(backlog.dropped, !first);
   lost_.note(backlog.lost, !first);
+  has_incomplete_refill_ = has_incomplete_refill_ || backlog.has_incomplete_refill;
   const bool had_backlog = waits_for_needed() || is_rebuilding_;
   if (had_backlog && (only_target_.empty() ? dropped_.sum > dropped : lost_.sum > lost)) missed_ = true;
 }
@@ -305,7 +306,8 @@ std::vector<std::string> SyncTracker::note(const SyncBacklog& backlog, Nanosecon
   }
   const std::pair spool_state(backlog.next_sequence, backlog.records);
   if (std::exchange(spool_state_, spool_state) != spool_state) spool_changed_at_ = now;
-  if (!all_at_limit() && sources_.worth_waiting_for(now, now - spool_changed_at_ < kFullSpoolLimit)) finished_ = false;
+  const bool spool_drains = now - spool_changed_at_ < kFullSpoolLimit;
+  if (!spool_only_ && !all_at_limit() && sources_.worth_waiting_for(now, spool_drains)) finished_ = false;
   if (awaits_uplink_for_messages(backlog, now)) finished_ = false;
   // The startup check may still find records that the index lacks.
   if (!waits_for_needed() && (is_rebuilding_ || backlog.is_reconciling)) finished_ = false;
@@ -372,6 +374,7 @@ Json SyncTracker::result(Nanoseconds now, bool interrupted, const std::string& e
                       {"elapsed_s", std::round(std::chrono::duration<double>(now).count() * 1000) / 1000},
                       {"quarantined_records", quarantined_.sum},
                       {"dropped_records", dropped},
+                      {"refill_incomplete", has_incomplete_refill_},
                       {"error", awaits_index ? rebuilding : error},
                       {"sources", sources_.result()},
                       {"targets", std::move(targets)}};

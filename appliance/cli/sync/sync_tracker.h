@@ -110,6 +110,7 @@ class SyncTracker {
   Json::List warnings_;
   Growth quarantined_, dropped_, lost_;
   bool missed_ = false;  // records that a needed target waited for were dropped or lost
+  bool has_incomplete_refill_ = false;
   bool clock_is_unset_ = false, clock_is_trusted_ = false, time_is_known_ = false;
   bool finished_ = false;
   bool is_rebuilding_ = false;  // the spool's index, so the backlog is not yet known

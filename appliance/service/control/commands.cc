@@ -83,7 +83,8 @@ Json::List catch_up_of_sources(const Premises& premises,
     sources.emplace_back(
         Json::Fields{{"name", premises.sources[index].name},
                      {"state", answer ? kStates.at(static_cast<std::size_t>(answer->state)) : "not_asked"},
-                     {"text", answer ? answer->text : ""}});
+                     {"text", answer ? answer->text : ""},
+                     {"is_server", premises.sources[index].type->name != "directory"}});
     if (premises.sources[index].is_from_hub()) sources.back().set("target", premises.sources[index].gateway_target);
     if (answer && answer->state == CatchUp::State::done && premises.losses != nullptr &&
         premises.losses->show_new_loss(premises.sources[index].name))
@@ -166,6 +167,8 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
     if (join != 0 && join < next) sources[place].set("awaited_join", join);
   }
   const ApplianceStatus status = premises.status();
+  const bool has_incomplete_refill =
+      arguments["write_settled"].flag() && premises.losses != nullptr && premises.losses->take_new("refill_incomplete");
   Notifier* const notifier = premises.notifier;
   if (const Json& succeeded = arguments["sync_succeeded"]; notifier != nullptr && succeeded.is_flag())
     notifier->end_sync(status, succeeded.flag());
@@ -180,6 +183,7 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
                                             {"unreadable", std::move(unreadable)},
                                             {"rebuilding", before.rebuilding},
                                             {"settlements_unsaved", !written.ok()},
+                                            {"refill_incomplete", has_incomplete_refill},
                                             {"dropped_in_this_run", std::move(dropped)},
                                             {"faults", faults_of_targets(status)},
                                             {"unreported_losses", unreported_losses(premises, status)},

@@ -118,15 +118,27 @@ void LossStore::note(Alert alert, Nanoseconds at) {
   if (!loss.active) loss = {.alert = alert, .active = true, .raised_at = at};
   loss.count += added;
   loss.quiet = Nanoseconds(0);
-  if (alert.code.type().group == AlertGroup::source) loss.news = StoredLoss::News::waiting;
+  loss.news = StoredLoss::News::waiting;
 }
 
 bool LossStore::show_new_loss(std::string_view source) {
   const std::lock_guard lock(mutex_);
   bool is_new = false;
   for (StoredLoss& loss : losses_) {
-    if (loss.alert.about != source || loss.news == StoredLoss::News::none) continue;
+    const bool is_of_source = loss.alert.code.type().group == AlertGroup::source && loss.alert.about == source;
+    if (!is_of_source || loss.news == StoredLoss::News::none) continue;
     loss.news = StoredLoss::News::shown;
+    is_new = true;
+  }
+  return is_new;
+}
+
+bool LossStore::take_new(AlertCode code) {
+  const std::lock_guard lock(mutex_);
+  bool is_new = false;
+  for (StoredLoss& loss : losses_) {
+    if (loss.alert.code != code || loss.news == StoredLoss::News::none) continue;
+    loss.news = StoredLoss::News::none;
     is_new = true;
   }
   return is_new;

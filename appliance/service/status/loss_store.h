@@ -42,6 +42,8 @@ class LossStore {
   // shown. A catch-up may ask repeatedly.
   bool show_new_loss(std::string_view source);
   void begin_catch_up(std::string_view source);
+  // For the end of a `sync`: whether this run has noted a loss with this code since the previous call.
+  bool take_new(AlertCode code);
 
   // Whether the gateway has yet to confirm an alert, or the end of one.
   bool has_unreported(std::string_view gateway);

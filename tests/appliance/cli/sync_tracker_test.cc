@@ -172,7 +172,7 @@ TEST_F(Sync, AnswerToAnEarlierSync_IsIgnored_AndARestartedSourceIsAskedAgain) {
   EXPECT_TRUE(tracker->finished() && delivered());
 }
 
-TEST_F(Sync, UnreachableSource_FailsItOnlyIfItWasLostMeanwhile) {
+TEST_F(Sync, AbsentDirectory_FailsItOnlyIfItWasLostMeanwhile) {
   deliver(0, 100);
   tracker->sources().note_asked();
   note_source("unreachable", 0s);
@@ -200,15 +200,16 @@ TEST_F(Sync, ErrorFromBeforeTheSync_DoesNotExcuseASourceAtOnce) {
   EXPECT_TRUE(delivered());
 }
 
-TEST_F(Sync, SlowHandshake_IsWaitedFor_AndExcusedAsSoonAsItFails) {
+TEST_F(Sync, SlowHandshake_IsWaitedFor_AndItsFailureEndsTheSync) {
   deliver(0, 100);
   tracker->sources().note_asked();
   note_source("handshake", 1s);
   note_source("handshake", 9s);
   EXPECT_FALSE(tracker->finished() || delivered());
-  sources = {Json::Fields{{"name", "in"}, {"state", "unreachable"}, {"text", "timed out"}}};
+  sources = {Json::Fields{{"name", "in"}, {"state", "unreachable"}, {"text", "timed out"}, {"is_server", true}}};
   note(10s);
-  EXPECT_TRUE(tracker->finished() && delivered());
+  EXPECT_TRUE(tracker->finished());
+  EXPECT_EQ(text(), "backlog not delivered\n  source in cannot be reached: timed out\n");
 }
 
 TEST_F(Sync, SourceThatRespondsButIsNeverRead_FailsItAfterHalfAMinute) {

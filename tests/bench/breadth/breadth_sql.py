@@ -84,7 +84,7 @@ def words_to_table(run: Run) -> None:
     database = Database(run)
     device = queue_messages(run, database, run.items // WORDS_IN)
     with run.timed():
-        device.run("sync")
+        device.run("sync", allow=[1])
     run.expect(
         database.rows(),
         run.items - json.loads(device.run("status", "--json", allow=[1, 75]).output)["quarantine"]["records"],

@@ -110,6 +110,7 @@ TEST_F(RefillCommands, OnlyThePeriodAndThePresentRoutes_AreSent) {
 
   configure(route({"pump"}, {"api", "files"}));
   ASSERT_TRUE(exits_saying(start("files"), 0, "match no route"));
+  EXPECT_TRUE(exits_saying(box_.command({"sync"}), 1, "refill_incomplete"));
   EXPECT_TRUE(exits_saying(box_.command({"sync"}), 0, "refill_incomplete"));
 }
 
@@ -119,7 +120,9 @@ TEST_F(RefillCommands, RecordThatAnotherTargetRejected_IsRequeuedOnlyAfterTheRef
   deliver("/pump", 1);
   ASSERT_EQ(HttpConnection(port_).exchange(post_request("/pump", "bad")).status, 201);
   ASSERT_TRUE(eventually([&] { return box_.target("api")["code"].text() == "rejected_unproven"; }));
-  deliver("/pump", 1);
+  ASSERT_EQ(HttpConnection(port_).exchange(post_request("/pump", "good")).status, 201);
+  const ProgramAnswer synced = box_.command({"sync"});  // the service may have quarantined the record already
+  ASSERT_TRUE(synced.code == 0 || exits_saying(synced, 1, "quarantine")) << synced.out << synced.err;
   ASSERT_EQ(box_.terminate(), 0);
   empty_files();
   ASSERT_EQ(start("files").code, 0);
@@ -174,6 +177,7 @@ TEST_F(RefillCommands, RecordWithoutARoute_RaisesAnAlertUntilCleared) {
   configure(route({"pump"}, {"api", "files"}));
   ASSERT_EQ(box_.command({"reload"}).code, 0);
   ASSERT_TRUE(exits_saying(start("files"), 0, "will end as incomplete"));
+  ASSERT_TRUE(exits_saying(box_.command({"sync"}), 1, "refill_incomplete"));
   ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, "refill_incomplete"));
   box_.kill9();
   EXPECT_TRUE(exits_saying(box_.command({"status", "--json"}), 75, "refill_incomplete"));
@@ -240,19 +244,19 @@ TEST_F(RefillCommands, PurgedStream_IsIncompleteWithinItsDuplicateWindow_AndRefi
   box_.start();
   deliver("/pump", 4);
   client.delete_messages("HUB", "pump");
-  const auto refill = [&] {
+  const auto refill = [&](int code) {
     EXPECT_EQ(start("hub", {"--since", "1h", "--allow-repeats"}).code, 0);
-    EXPECT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
+    EXPECT_TRUE(exits_saying(box_.command({"sync"}), code, ""));
     return list().back();
   };
-  const Json within = refill();
+  const Json within = refill(1);
   EXPECT_EQ(client.stream("HUB").messages, 0U);
   EXPECT_EQ(within["state"].text(), "incomplete");
   EXPECT_CONTAINS(within["detail"].text(), "4 records went to the quarantine");
 
   client.delete_stream("HUB");  // it forgets the ids, as after the window
   client.make_stream(stream);
-  const Json after = refill();
+  const Json after = refill(0);
   EXPECT_EQ(client.stream("HUB").messages, 4U);
   EXPECT_FALSE(after["unchecked"].flag());
   EXPECT_EQ(after["state"].text(), "done");

@@ -189,7 +189,8 @@ TEST(TruckFleet, ThreeFaultsAreRepairedAtTheHubWhileTheTrucksAreOff_AndEachTarge
   ASSERT_TRUE(eventually([&] { return fleet.rows() == fleet.fitting_rows; })) << fleet.rows();
 
   fleet.database.query("ALTER TABLE readings ALTER speed_km_h TYPE numeric(4,1)");
-  EXPECT_TRUE(exits_saying(fleet.at_hub({"sync"}), 0, ""));
+  const ProgramAnswer synced = fleet.at_hub({"sync"});  // the rejected rows may reach the quarantine only now
+  EXPECT_TRUE(synced.code == 0 || exits_saying(synced, 1, "quarantine")) << synced.out << synced.err;
   EXPECT_TRUE(exits_saying(fleet.at_hub({"quarantine", "requeue", "all"}), 0, ""));
   EXPECT_TRUE(exits_saying(fleet.at_hub({"sync"}), 0, ""));
 

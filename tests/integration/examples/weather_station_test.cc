@@ -187,7 +187,7 @@ TEST(WeatherStation, SevenWakeUps_DeliverEachGoodValueOnceWithItsTrueTime) {
   EXPECT_EQ(station.sync(75, "1s")["outcome"].text(), "timeout");
 
   station.wake();
-  EXPECT_LE(station.connect_and_sync(0)["elapsed_s"].number(), usual_seconds + 15);
+  EXPECT_LE(station.connect_and_sync(1)["elapsed_s"].number(), usual_seconds + 15);
 
   // NTP answers after the sync has begun, and so late that the time of sending would be more than 2 s wrong.
   station.wake();

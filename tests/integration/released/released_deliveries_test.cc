@@ -60,6 +60,7 @@ class ReleasedDeliveries : public StagedFixture {
 
 TEST_P(ReleasedDeliveries, WaitingRefill_SendsWhatWasDeliveredInItsPeriod) {
   use_device_alone();
+  EXPECT_EQ(run_staged({"sync"}).code, 1) << "it raises the alert for the earlier, incomplete refill";
   staged({"sync"});
   EXPECT_EQ(api.take(), messages("live", 4, 5));
   EXPECT_EQ(summary(staged({"refill", "list"})), "incomplete unchecked;done by_delivery;");

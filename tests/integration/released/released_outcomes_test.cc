@@ -49,7 +49,9 @@ TEST_P(ReleasedOutcomes, Device_ReportsTheSavedOutcome_AndRepeatsNoRejectedMessa
   Program gateway;
   gateway.start({holdfast_binary(), "gateway", "--config", path("gateway.toml")}, {log, log}, staged_environment());
   ASSERT_TRUE(eventually([&] { return web_request(port, "/").status != 0; })) << file_text(log);
-  EXPECT_TRUE(staged({"sync"})["delivered"].flag());
+  const ProgramAnswer synced = run_staged({"sync"});
+  EXPECT_EQ(synced.code, 1) << "the rejected message goes to the quarantine";
+  EXPECT_TRUE(parse_json(synced.out).value_or(Json())["delivered"].flag());
   EXPECT_EQ(message("unreported")["outcome"].text(), "delivered");
   EXPECT_EQ(api.take(), (PayloadsByKey{{message("shared")["key"].text(), "2"}}));
   EXPECT_TRUE(picky.take().empty());

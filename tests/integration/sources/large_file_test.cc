@@ -78,7 +78,8 @@ class LargeFileDirect : public testing::Test {
     stdfs::remove(route.arrived_path());
     period.insert(period.begin(), {"refill", "start", "--target", "films"});
     ASSERT_TRUE(exits_saying(box.command(period), 0, ""));
-    ASSERT_TRUE(exits_saying(box.command({"sync"}), 0, ""));
+    const ProgramAnswer synced = box.command({"sync"});
+    ASSERT_TRUE(exits_saying(synced, route.has_arrived() ? 0 : 1, ""));
   }
 
   const FilmRoute route{50 * kMiB, "test"};

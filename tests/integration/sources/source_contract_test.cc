@@ -293,7 +293,7 @@ TEST_P(FetchingSourceContract, S1_UnreachableSource_IsNamed_AndTheSpoolIsDeliver
   ASSERT_EQ(box.terminate(), 0);
   producer->disappear();
   endpoint.refuses_all_with = 0;
-  EXPECT_TRUE(exits_saying(sync(), 0, "source in cannot be reached: "));
+  EXPECT_TRUE(exits_saying(sync(), GetParam().type == "directory" ? 0 : 75, "source in cannot be reached: "));
   EXPECT_EQ(endpoint.count(), 3);
 }
 
@@ -327,14 +327,14 @@ TEST(SourceTypes, S1_SlowHandshake_IsWaitedFor) {
   });
 }
 
-TEST(SourceTypes, S1_ServerThatStaysFrozen_IsNamed_AndIsNoFailure) {
+TEST(SourceTypes, S1_ServerThatStaysFrozen_IsNamed_AndFailsTheSync) {
   for_all_variants_at_once([](const SourceVariant& variant) {
     SourceDevice device(variant);
     if (!device.producer->keys().starts_with("url")) return;
     device.box.start();  // creates the spool
     ASSERT_EQ(device.box.terminate(), 0);
     device.producer->freeze(true);
-    EXPECT_TRUE(exits_saying(device.sync(), 0, "source in cannot be reached: "));
+    EXPECT_TRUE(exits_saying(device.sync(), 75, "source in cannot be reached: "));
     device.producer->freeze(false);
   });
 }
@@ -368,7 +368,9 @@ TEST(SourceTypes, S3_EachHangsAlone_AndContinuesAfterwards) {
     other.send({"first"});
     EXPECT_TRUE(device.reloads());
     other.send({"second"});
-    EXPECT_TRUE(exits_saying(device.sync(), 0, ""));
+    // Messages may wait at a server that the source cannot ask.
+    const int sync_code = device.producer->keys().starts_with("url") ? 75 : 0;
+    EXPECT_TRUE(exits_saying(device.sync(), sync_code, ""));
     EXPECT_EQ(device.endpoint.count(), 2);
     EXPECT_TRUE(eventually([&] { return has_alert(box, "source_hung"); }, kPatience, std::chrono::milliseconds(500)));
     EXPECT_TRUE(exits_saying(box.command({"status"}), 1, "source in "));
@@ -376,7 +378,7 @@ TEST(SourceTypes, S3_EachHangsAlone_AndContinuesAfterwards) {
     EXPECT_EQ(HttpConnection(web).exchange(live).status, 200);
     EXPECT_EQ(box.terminate(), 0);
     EXPECT_TRUE(exits_saying(box.command({"status"}), 75, ""));
-    EXPECT_TRUE(exits_saying(device.sync(), 0, ""));
+    EXPECT_TRUE(exits_saying(device.sync(), sync_code, ""));
 
     box.start();
     share.server.thaw();

@@ -35,6 +35,14 @@ class PeriodicSync : public testing::TestWithParam<bool>, protected SyncDevice {
     EXPECT_TRUE(exits_saying(answer, code, ""));
     return parse_json(answer.out).value_or(Json());
   }
+  // A running service may have done so before the sync begins.
+  Json sync_that_quarantines() const {
+    const ProgramAnswer answer = sync({"--json"});
+    Json result = parse_json(answer.out).value_or(Json());
+    const bool was_earlier = GetParam() && result["quarantined_records"].count() == 0 && answer.code == 0;
+    EXPECT_TRUE(was_earlier || answer.code == 1) << answer.out << answer.err;
+    return result;
+  }
 
   TemporaryDirectory drop;
 };
@@ -105,7 +113,8 @@ TEST_P(PeriodicSync, LogThatLeftBetweenTwoRuns_FailsOneSync) {
 TEST_P(PeriodicSync, DoubtfulCsvHeader_IsListedWithItsFile) {
   std::ofstream(drop / "level.csv") << "Time,Temp,Level\n10:00,1,2\nTime,sync,failed\n10:01,3,4\n";
   wake("follow = true\nsplit = \"csv\"");
-  EXPECT_TRUE(exits_saying(sync(), 0, ""));  // a running service may have delivered the rows already
+  sync_that_quarantines();
+  EXPECT_TRUE(exits_saying(sync(), 0, "nothing to deliver"));
   EXPECT_EQ(endpoint.count(), 2);
   EXPECT_TRUE(exits_saying(box.command({"quarantine", "list"}), 0, "file: /level.csv:3"));
 }
@@ -212,7 +221,7 @@ TEST_P(PeriodicSync, GoodRecordsBehindRejectedOnes_AreDelivered) {
   put_many("bad", 4);
   put_many("good", 5);
   wake(kRenamedFiles, std::string("in_flight = 1\nwindow = 1\n") + kDailyBudget);
-  const Json result = sync_result(0);
+  const Json result = sync_that_quarantines();
   EXPECT_EQ(result["outcome"].text(), "delivered");
   box.kill9();
   const Json status = parse_json(box.command({"status", "--json"}).out).value_or(Json());
@@ -269,6 +278,15 @@ TEST(FirstSync, AsRoot_LeavesNoFileThatTheOwnerCannotUse) {
     ASSERT_EQ(::stat(path.c_str(), &facts), 0) << path;
     EXPECT_EQ(facts.st_uid, kOwner) << path;
   }
+}
+
+TEST(LocalSync, BeforeTheSpoolExists_AMissingServerFailsIt_ButAMissingCardDoesNot) {
+  SyncDevice device;
+  device.configure(fmt::format("type = 'nats'\nurl = 'nats://127.0.0.1:{}'\nstream = 'EDGE'", free_port()));
+  EXPECT_TRUE(exits_saying(device.sync(), 75, "backlog not delivered\n  source in cannot be reached"));
+  const TemporaryDirectory media;
+  device.configure(fmt::format("type = 'directory'\ndirectory = '{}'", media / "card"));
+  EXPECT_TRUE(exits_saying(device.sync(), 0, "nothing to deliver\n  source in cannot be reached"));
 }
 
 TEST(SourceSurvey, UnreadableDirectory_MayHaveFilesWaiting_ButAMissingOneIsUnreachable) {
