@@ -7,6 +7,7 @@
 #include "appliance/service/status/appliance_status.h"
 #include "appliance/service/status/clock_alert.h"
 #include "appliance/service/status/loss_alerts.h"
+#include "appliance/service/status/record_age.h"
 #include "appliance/service/status/spool_use.h"
 #include "appliance/service/status/status_text.h"
 #include "appliance/service/status/target_alerts.h"
@@ -19,6 +20,7 @@ namespace {
 // A burst alone forecasts an early end, so the spool must also be mostly full.
 constexpr double kNearlyFull = 0.8;
 constexpr Nanoseconds kFullSoon = std::chrono::hours(24);
+constexpr Nanoseconds kLeastBudgetWait = std::chrono::minutes(1);  // a forecast needs more than a burst
 constexpr const char* kNoIntake = "stored records are not affected, but this source accepts no new messages";
 
 Alert warning_alert(AlertCode code, std::string problem, std::string safety, std::string action) {
@@ -128,19 +130,46 @@ Alert repair_alert(const SpoolStatus& spool) {
                                   : "check the disk, unless somebody deleted files in the spool");
 }
 
+// A spent uplink that keeps a required target waiting for longer than `time`, if no other one opens sooner. Or null.
+const UplinkStatus* budget_spent_for(const ApplianceStatus& status, Nanoseconds time) {
+  for (const TargetView& view : status.targets) {
+    const TargetStatus& queue = queue_of(status, view.status);
+    if (queue.optional || oldest_age(status, queue).value_or(kLeastBudgetWait) < kLeastBudgetWait) continue;
+    const UplinkStatus* spent = nullptr;
+    bool may_send = false;
+    for (const UplinkStatus* uplink : uplinks_of(status, view.status)) {
+      const bool is_spent = uplink->budget && lacks_budget(view.status.link, *uplink);
+      if (is_spent) spent = uplink;
+      may_send = may_send || (is_spent ? uplink->budget->renews_in : uplink->changes_in.value_or(time)) < time;
+    }
+    if (spent != nullptr && !may_send) return spent;
+  }
+  return nullptr;
+}
+
+void look_at_forecast(const ApplianceStatus& status, Nanoseconds full_in, std::vector<Alert>& out) {
+  const double fill = spool_fill(status);
+  const UplinkStatus* spent = budget_spent_for(status, full_in);
+  if (spent == nullptr && (fill < kNearlyFull || full_in > kFullSoon)) return;
+  Alert& alert = out.emplace_back(warning_alert(
+      "spool_nearly_full",
+      fmt::format("the spool is {:.0f}% full and will {} in about {}", fill * 100,
+                  status.evicts ? "evict records or pause" : "stop accepting messages", rounded_duration_text(full_in)),
+      status.evicts ? "records of the priorities in spool.evict will then be lost" : kStoredAreSafe,
+      "restore delivery, free disk space or raise the spool's limits"));
+  if (spent == nullptr || !spent->budget) return;
+  alert.problem += fmt::format(", but the budget of uplink {} renews only in {}", spent->name,
+                               rounded_duration_text(spent->budget->renews_in));
+  alert.action = fmt::format("raise the budget or the spool's limits, or run `holdfast uplink open {} --bytes SIZE`",
+                             spent->name);
+}
+
 void look_at_disk(const ApplianceStatus& status, std::vector<Alert>& out) {
   const SpoolStatus& spool = status.spool;
-  const double fill = spool_fill(status);
   if (spool.pressure.paused())
     out.push_back(blocking_alert("intake_paused", paused_text(status), kStoredAreSafe, pause_remedy(spool)));
-  else if (fill >= kNearlyFull && status.full_in && *status.full_in <= kFullSoon)
-    out.push_back(warning_alert(
-        "spool_nearly_full",
-        fmt::format("the spool is {:.0f}% full and will {} in about {}", fill * 100,
-                    status.evicts ? "evict records or pause" : "stop accepting messages",
-                    rounded_duration_text(*status.full_in)),
-        status.evicts ? "records of the priorities in spool.evict will then be lost" : kStoredAreSafe,
-        "restore delivery, free disk space or raise the spool's limits"));
+  else if (status.full_in)
+    look_at_forecast(status, *status.full_in, out);
   if (spool.repaired_packs + spool.relinked_names > 0 || spool.index_was_damaged || spool.rebuilding)
     out.push_back(repair_alert(spool));
   if (spool.slow_disk)
@@ -191,7 +220,8 @@ void keep_through_reload(const ApplianceStatus& status, std::vector<Alert>& out)
     const Nanoseconds until = alert.kept_until.value_or(reloaded + alert.code.type().lasts);
     const bool is_recent = !alert.is_loss() && alert.since < reloaded && status.monotonic < until;
     const auto is_subject = [&](const SourceView& source) { return source.status.name == alert.about; };
-    const bool is_cured = (alert.code == "spool_nearly_full" && spool_fill(status) < kNearlyFull) ||
+    const bool may_fill = spool_fill(status) >= kNearlyFull || budget_spent_for(status, Nanoseconds(0)) != nullptr;
+    const bool is_cured = (alert.code == "spool_nearly_full" && !may_fill) ||
                           (!alert.about.empty() && std::ranges::none_of(status.sources, is_subject));
     if (is_recent && !is_cured && std::ranges::none_of(out, [&](const Alert& one) { return one.is_like(alert); }))
       out.emplace_back(alert).kept_until = until;

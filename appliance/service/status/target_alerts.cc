@@ -77,11 +77,6 @@ bool lacks_uplink(const ForwarderStatus& status) {
          (status.link.wait == LinkWait::closed || status.link.wait == LinkWait::no_route);
 }
 
-bool lacks_budget(const LinkStatus& link, const UplinkStatus& uplink) {
-  if (link.wait == LinkWait::budget || link.needed_bytes > 0) return link.uplink.empty() || link.uplink == uplink.name;
-  return link.wait == LinkWait::closed && uplink.reason == UplinkReason::budget_spent;
-}
-
 // An open uplink may also refuse a record for a reason other than its budget, such as an operator's small allowance.
 bool lacks_urgent_budget(const LinkStatus& link, const UplinkStatus& uplink) {
   if (!link.urgent_waits || !uplink.budget) return false;
@@ -447,6 +442,11 @@ const TargetStatus& queue_of(const ApplianceStatus& status, const ForwarderStatu
   static const TargetStatus kUnknown;
   const auto found = std::ranges::find(status.spool.targets, target.target, &TargetStatus::name);
   return found == status.spool.targets.end() ? kUnknown : *found;
+}
+
+bool lacks_budget(const LinkStatus& link, const UplinkStatus& uplink) {
+  if (link.wait == LinkWait::budget || link.needed_bytes > 0) return link.uplink.empty() || link.uplink == uplink.name;
+  return link.wait == LinkWait::closed && uplink.reason == UplinkReason::budget_spent;
 }
 
 std::vector<const UplinkStatus*> uplinks_of(const ApplianceStatus& status, const ForwarderStatus& target) {

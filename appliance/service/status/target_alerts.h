@@ -23,6 +23,9 @@ bool needs_operator(const FailingRecord& record);
 // What the spool holds for the target; all zeros if it does not know the target.
 const TargetStatus& queue_of(const ApplianceStatus& status, const ForwarderStatus& target);
 
+// Whether a target's records wait because too little is left of this uplink's budget.
+bool lacks_budget(const LinkStatus& link, const UplinkStatus& uplink);
+
 // Those that the target lists.
 std::vector<const UplinkStatus*> uplinks_of(const ApplianceStatus& status, const ForwarderStatus& target);
 

@@ -880,6 +880,34 @@ TEST(UplinkReport, UrgentRecordBehindASpentBudget_IsAWarning) {
   EXPECT_EQ(alert_codes(status), "");
 }
 
+TEST(UplinkReport, SpoolThatFillsBeforeItsBudgetRenews_IsAWarning) {
+  ApplianceStatus status = urgent_wait_status();
+  status.targets[0].status.link.urgent_waits = false;
+  TargetStatus& queue = status.spool.targets[0];
+  queue.oldest_accepted_wall_ns = status.wall.since_1970.count();
+  queue.oldest_age_in_this_boot = 10s;
+  status.full_in = 10h;
+  EXPECT_EQ(alert_codes(status), "") << "a burst";
+  queue.oldest_age_in_this_boot = 10min;
+  ASSERT_EQ(alert_codes(status), "spool_nearly_full ");
+  const std::string text = attentions(status).at(0).text();
+  EXPECT_NE(text.find("in about 10 h, but the budget of uplink satellite renews only in"), std::string::npos) << text;
+  EXPECT_FALSE(status_answer(status)["on_hold"].flag());
+
+  status.full_in = 30h;
+  EXPECT_EQ(alert_codes(status), "") << "the budget renews in time";
+  status.full_in = 10h;
+  queue.optional = true;
+  EXPECT_EQ(alert_codes(status), "") << "an optional target's backlog is bounded";
+  queue.optional = false;
+  status.targets[0].status.link.uplinks.emplace_back("night");
+  status.uplinks.push_back(status.uplinks[0]);
+  status.uplinks[1].name = "night";
+  status.uplinks[1].reason = UplinkReason::outside_hours;
+  status.uplinks[1].changes_in = 5h;
+  EXPECT_EQ(alert_codes(status), "") << "another uplink opens in time";
+}
+
 TEST(UplinkReport, UrgentRecordThatWaitsForAnotherReason_RaisesNoBudgetAlert) {
   ApplianceStatus status = urgent_wait_status();
   for (const auto reason : {UplinkReason::outside_hours, UplinkReason::operator_closed, UplinkReason::link_down}) {
