@@ -2,49 +2,70 @@
 
 #include <algorithm>
 #include <chrono>
+#include <iterator>
 #include <utility>
 
 namespace holdfast {
 namespace {
 
-constexpr Nanoseconds kBusiestPeriod = std::chrono::minutes(2);  // a drain passes a whole minute in half a minute
-constexpr std::size_t kCountedMinutes = 2048;                    // more than a day, for a fleet that uploads daily
+constexpr Nanoseconds kInputPeriod = std::chrono::minutes(2);  // a rate outlasts a gap in the input
+constexpr std::chrono::seconds kInputSlot(10);                 // a burst fits into two of them
+constexpr std::int64_t kLeastInputSlots = 3;                   // so that a second burst is averaged too
+constexpr std::size_t kCountedSlots = 10'000;                  // more than a day, for a fleet that uploads daily
+constexpr std::uint32_t kRecordsPerEstimate = 100;             // an estimate reads all earlier slots
 // A wait ends when so many seconds' records may go, so that they share a call.
 constexpr double kPacedTogether = 0.1;
 
 }  // namespace
 
-double DrainPace::Debt::left(double rate, Nanoseconds now) const {
-  return std::max(0.0, records - (rate * std::chrono::duration<double>(now - at).count()));
+double DrainPace::debt(double rate, Nanoseconds now) const {
+  return std::max(0.0, debt_ - (rate * std::chrono::duration<double>(now - paid_at_).count()));
 }
 
 double DrainPace::rate() const {
-  return std::max(kLeastRate, 2.0 * std::max(busiest_, busiest_before_) / 60);
+  return std::max(kLeastRate, 2.0 * std::max(input_, input_before_));
 }
 
 // The burst is at least a quarter of a second's records, because a sleep ends late.
 Nanoseconds DrainPace::wait(const DueRecord& record, double rate, Nanoseconds now) const {
-  const double excess = debts_.at(is_urgent(record) ? 1 : 0).left(rate, now) + 1 - std::max(kBurst, rate / 4);
+  const double allowance = std::max(kBurst, rate / 4) + (is_urgent(record) ? kUrgentReserve : 0);
+  const double excess = debt(rate, now) + 1 - allowance;
   if (excess <= 0) return Nanoseconds(0);
   return std::chrono::ceil<Nanoseconds>(std::chrono::duration<double>((excess / rate) + kPacedTogether));
 }
 
-void DrainPace::pay(const DueRecord& record, double rate, Nanoseconds now) {
-  Debt& debt = debts_.at(is_urgent(record) ? 1 : 0);
-  debt = {debt.left(rate, now) + 1, now};
+void DrainPace::pay(double rate, Nanoseconds now) {
+  debt_ = debt(rate, now) + 1;
+  paid_at_ = now;
 }
 
-// The unset clocks of several devices would each show another minute.
+// The highest average of any span that ends with this slot, in records a second. Each span leaves out its two busiest
+// adjacent slots, so one burst counts for nothing, however large it is.
+double DrainPace::lasting_input_until(std::int64_t slot) const {
+  double highest = 0, sum = 0, burst = 0, later_records = 0;
+  std::int64_t later_slot = slot;
+  for (auto one = std::make_reverse_iterator(by_slot_.upper_bound(slot)); one != by_slot_.rend(); ++one) {
+    const double records = one->second;
+    sum += records;
+    burst = std::max(burst, records + (later_slot == one->first + 1 ? later_records : 0));
+    const std::chrono::duration<double> span = kInputSlot * std::max(slot - one->first - 1, kLeastInputSlots);
+    highest = std::max(highest, (sum - burst) / span.count());
+    later_slot = one->first;
+    later_records = records;
+  }
+  return highest;
+}
+
+// The unset clocks of several devices would each show another time.
 void DrainPace::count(const DueRecord& record, Nanoseconds now) {
-  if (now - period_began_ >= kBusiestPeriod) {
-    busiest_before_ = std::exchange(busiest_, 0);
+  if (now - period_began_ >= kInputPeriod) {
+    input_before_ = std::exchange(input_, 0);
     period_began_ = now;
   }
   const Acceptance first = record.first_accepted();
-  const Nanoseconds accepted(first.clock_trusted ? first.wall_ns : record.accepted_wall_ns);
-  const std::int64_t minute = accepted / std::chrono::minutes(1);
-  if (by_minute_.size() >= kCountedMinutes && !by_minute_.contains(minute)) by_minute_.erase(by_minute_.begin());
-  busiest_ = std::max(busiest_, ++by_minute_[minute]);
+  const std::int64_t slot = Nanoseconds(first.clock_trusted ? first.wall_ns : record.accepted_wall_ns) / kInputSlot;
+  if (by_slot_.size() >= kCountedSlots && !by_slot_.contains(slot)) by_slot_.erase(by_slot_.begin());
+  if (++by_slot_[slot] % kRecordsPerEstimate == 0) input_ = std::max(input_, lasting_input_until(slot));
 }
 
 }  // namespace holdfast

@@ -1,8 +1,7 @@
-// Limits the rate at which a backlog goes to an upstream that confirms records and then drops those that its readers
+// Limits the rate at which records go to an upstream that confirms records and then drops those that its readers
 // cannot take in time (D15 in forwarder/delivery/RULES.md). Pure; times are monotonic.
 #pragma once
 
-#include <array>
 #include <cstdint>
 #include <map>
 
@@ -26,28 +25,28 @@ bool paces_backlog(const Factory& factory) {
 class DrainPace {
  public:
   static constexpr double kLeastRate = 100;  // records a second
-  // So many go at once. A Mosquitto broker queues 1,000 for each subscriber.
-  static constexpr double kBurst = 100;
+  // So many go at once. A Mosquitto broker queues 1,000 for each subscriber, and urgent records may use the rest.
+  static constexpr double kBurst = 900, kUrgentReserve = 100;
 
-  // Records a second: twice as many as were first accepted in the busiest minute that has lately been sent.
+  // Records a second: twice the rate of the lasting input that has lately been sent.
   double rate() const;
-  // Zero if a record of the backlog may go now. Urgent records have a pace of their own.
+  // Zero if the record may go now.
   Nanoseconds wait(const DueRecord& record, double rate, Nanoseconds now) const;
-  void pay(const DueRecord& record, double rate, Nanoseconds now);
-  // Call it once for each record that is sent, also outside a backlog.
+  // Call it for each attempt.
+  void pay(double rate, Nanoseconds now);
+  // An attempt has reached no reader.
+  void refund() { debt_ -= 1; }
+  // Call it once for each record that is sent.
   void count(const DueRecord& record, Nanoseconds now);
 
  private:
-  struct Debt {
-    double records = 0;
-    Nanoseconds at{0};
+  double debt(double rate, Nanoseconds now) const;
+  double lasting_input_until(std::int64_t slot) const;
 
-    double left(double rate, Nanoseconds now) const;
-  };
-
-  std::array<Debt, 2> debts_{};                      // of ordinary and of urgent records
-  std::map<std::int64_t, std::uint32_t> by_minute_;  // of first acceptance
-  std::uint32_t busiest_ = 0, busiest_before_ = 0;   // in this period, and in the one before
+  double debt_ = 0;  // the used part of the allowance at `paid_at_`, in records
+  Nanoseconds paid_at_{0};
+  std::map<std::int64_t, std::uint32_t> by_slot_;  // the records of each ten seconds, by their first acceptance
+  double input_ = 0, input_before_ = 0;            // the highest lasting rate in this period, and in the one before
   Nanoseconds period_began_{0};
 };
 

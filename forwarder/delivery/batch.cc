@@ -23,8 +23,6 @@ constexpr Nanoseconds kGrowsFor = std::chrono::seconds(30), kSlowRecord = std::c
 constexpr Nanoseconds kUrgentPassEvery = std::chrono::seconds(5);  // so often an alarm need not wait for the rate
 // A transfer pauses so that its batch can end: after the first time, or after the second if few places are left.
 constexpr Nanoseconds kLongestTransfer = std::chrono::minutes(5), kShortestTransfer = std::chrono::seconds(10);
-constexpr Nanoseconds kStalledResponse =
-    std::chrono::seconds(3);  // what has piled up behind so late a response is a backlog
 constexpr std::size_t kOfferBytes = 512;
 
 // What the uplink is asked for in place of a record that goes in parts.
@@ -94,7 +92,7 @@ Result<void> Batch::fill(Nanoseconds now) {
     if (in_parts && should_pause(now)) break;
     const auto slot = in_parts ? FlightLimit::Slot{0, urgent} : limit_.find_slot(bytes, urgent, now);
     if (!slot) break;
-    if (const Nanoseconds wait = drain_.wait(*pending, backlog_.next_sequence(), now); wait > Nanoseconds(0)) {
+    if (const Nanoseconds wait = drain_.wait(*pending, now); wait > Nanoseconds(0)) {
       rate_wait_ = wait;
       break;
     }
@@ -233,7 +231,7 @@ bool Batch::may_give_way(Nanoseconds now) const {
 void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   Entry& entry = entries_.at(place);
   if (std::exchange(entry.is_reported, true)) return;
-  if (now - entry.sent_at >= kStalledResponse) drain_.note_waiting(backlog_.next_sequence());
+  if (outcome.kind == OutcomeKind::hold_lane) drain_.note_refused();
   TrackedRecord& pending = *entry.attempt.pending;
   backlog_.times().note_outcome(pending.record, outcome, entry.is_unsent && !pending.in_parts);
   const bool follows_run = pending.blocks && backlog_.run_of(pending.record) != nullptr;

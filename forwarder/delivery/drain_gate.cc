@@ -8,18 +8,10 @@ namespace {
 
 constexpr Nanoseconds kCountPendingEvery = std::chrono::seconds(1);
 constexpr Nanoseconds kDelayShownFor = std::chrono::seconds(2);
-// A record that reaches a hub so much later than its device has waited there. Their clocks may differ by seconds.
-constexpr Nanoseconds kWaitedAtDevice = std::chrono::seconds(10);
 // A drain that must meet a deadline aims at this share of the time left, less the seconds for its last confirmations.
 constexpr double kShareOfTimeLeft = 0.9, kSecondsToFinish = 2, kLeastSecondsLeft = 1e-6;
 
 }  // namespace
-
-bool DrainGate::has_waited(const TrackedRecord& pending) const {
-  const DueRecord& record = pending.record;
-  return record.sequence < backlog_before_ || record.refill != 0 ||
-         record.first_accepted().wall_ns < record.accepted_wall_ns - kWaitedAtDevice.count();
-}
 
 double DrainGate::rate_for(const TrackedRecord& pending, Nanoseconds now) {
   Nanoseconds left = link_.access().changes_in.value_or(kNever);
@@ -35,20 +27,17 @@ double DrainGate::rate_for(const TrackedRecord& pending, Nanoseconds now) {
   return std::max(pace_.rate(), static_cast<double>(pending_) / std::max(seconds, kLeastSecondsLeft));
 }
 
-// Records that arrive behind a delayed one join the backlog. Otherwise they would follow it in one burst.
-Nanoseconds DrainGate::wait(const TrackedRecord& pending, Sequence next, Nanoseconds now) {
-  if (!count_pending_ || !has_waited(pending)) return Nanoseconds(0);
+Nanoseconds DrainGate::wait(const TrackedRecord& pending, Nanoseconds now) {
+  if (!count_pending_) return Nanoseconds(0);
   rate_ = rate_for(pending, now);
   const Nanoseconds wait = pace_.wait(pending.record, rate_, now);
-  if (wait == Nanoseconds(0)) return wait;
-  backlog_before_ = next;
-  delayed_at_ = now;
+  if (wait > Nanoseconds(0)) delayed_at_ = now;
   return wait;
 }
 
 void DrainGate::note_sent(const TrackedRecord& pending, Nanoseconds now) {
   if (!count_pending_) return;
-  if (has_waited(pending)) pace_.pay(pending.record, rate_, now);
+  pace_.pay(rate_, now);
   if (pending.is_untried()) pace_.count(pending.record, now);
 }
 

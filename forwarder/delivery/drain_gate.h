@@ -1,4 +1,4 @@
-// Decides which records belong to a backlog, and how fast they may go (D15). Times are monotonic.
+// Decides how fast records may go to a broker (D15). Times are monotonic.
 //
 // Threads: the forwarder's, except for finish_by(). The link outlives it.
 #pragma once
@@ -21,26 +21,24 @@ class DrainGate {
 
   DrainGate(CountPending count_pending, const LinkGate& link) : count_pending_(std::move(count_pending)), link_(link) {}
 
-  // The records below this sequence have had to wait, unless they are settled.
-  void note_waiting(Sequence next) { backlog_before_ = next; }
   // The backlog should be gone by then.
   void finish_by(Nanoseconds time) { finish_by_ = time; }
 
-  // Zero if the record may go now. `next` is the spool's next sequence.
-  Nanoseconds wait(const TrackedRecord& pending, Sequence next, Nanoseconds now);
+  // Zero if the record may go now.
+  Nanoseconds wait(const TrackedRecord& pending, Nanoseconds now);
   // Follows a wait() of zero for the same record.
   void note_sent(const TrackedRecord& pending, Nanoseconds now);
+  // The broker has refused it, so it is in no subscriber's queue.
+  void note_refused() { pace_.refund(); }
   // The records a second, while they hold a backlog back.
   std::optional<double> limit(Nanoseconds now) const;
 
  private:
-  bool has_waited(const TrackedRecord& pending) const;
   double rate_for(const TrackedRecord& pending, Nanoseconds now);
 
   const CountPending count_pending_;
   const LinkGate& link_;
   DrainPace pace_;
-  Sequence backlog_before_ = ~Sequence{0};
   std::atomic<Nanoseconds> finish_by_{Nanoseconds::min()};
   double rate_ = DrainPace::kLeastRate;
   std::uint64_t pending_ = 0;

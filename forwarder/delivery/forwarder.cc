@@ -132,7 +132,6 @@ Result<Nanoseconds> Forwarder::step() {
   // Later records may not have been read by the end of this step.
   const Sequence next_sequence = spool_.next_sequence();
   blame_.note_start(next_sequence);
-  if (was_stopped_) drain_.note_waiting(next_sequence);
   Result<Nanoseconds> sleep = options_.by_stick_only ? wait_for_stick() : advance();
   if (!sleep.ok() && sleep.error().kind == ErrorKind::io) return sleep;
   if (!sleep.ok()) {
@@ -144,8 +143,6 @@ Result<Nanoseconds> Forwarder::step() {
     backlog_.stop_passing_runs();
     blame_.note_sleep();
   }
-  if (*sleep > Nanoseconds(0)) drain_.note_waiting(backlog_.end_of_pending().value_or(next_sequence));
-  was_stopped_ = held_ || blame_.holds_new_records() || plan_.reason != LinkWait::none;
   link_.close_if_idle();
   publish();
   HOLDFAST_TRY(note_stall());

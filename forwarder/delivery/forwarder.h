@@ -67,7 +67,7 @@ struct ForwarderOptions {
   std::function<std::optional<Outcome>(DueRecord&)> screen{};
   // May be empty. Hides credentials in the text of the target's response, before that is kept.
   std::function<void(std::string&, const Envelope&)> mask_words{};
-  DrainGate::CountPending count_pending{};  // set only if a backlog must be paced (D15)
+  DrainGate::CountPending count_pending{};  // set only if records must be paced (D15)
 };
 
 class Forwarder : private TransferControl {
@@ -167,7 +167,6 @@ class Forwarder : private TransferControl {
 
   Plan plan_;  // the latest; its record is valid only until something is sent or read
   bool held_ = false, waits_for_stick_ = false;
-  bool was_stopped_ = true;  // during the last sleep, new records could not have gone at once
   bool sent_ = false, settled_ = false;  // anything, in this step
   bool planned_ = false;                 // this step has ended with a current plan
   bool none_accepted_ = false;           // since the last batch began

@@ -136,7 +136,7 @@ class Drains {
     add(1, 65s, 0s, 1).priority = kUrgentPriority;
     const Sequence alarm = scenario_.records.size();
     scenario_.records.back().subject = kAlarms;
-    add(3000, 5min, 0s, 3);
+    add(900, 5min, 0s, 3);
     ScriptRig rig(scenario_, journal_, {.drain = Drain::priority});
     rig.respond = [&](const Record&, Nanoseconds at) { return at < 1min ? failure : accepted(); };
     rig.run_until(1min);
@@ -147,38 +147,57 @@ class Drains {
     rig.run_until(6min);
     rig.expect(!names_limit(rig), Rule::d15, "status names a limit without a backlog");
     const Nanoseconds took = rig.stored_at(scenario_.record(alarm - 1)) - 1min;
-    const bool is_in_time = limit == Limit::none ? took > 23s && took < 26s : took > 5s && took < 9500ms;
+    const bool is_in_time = limit == Limit::none ? took > 15s && took < 18s : took > 5s && took < 9500ms;
     rig.expect(is_in_time, Rule::d15, "the drain took {:.1f} s", to_seconds(took));
     for (const Record& record : scenario_.records) {
-      rig.expect_stored(record, record.sequence < alarm ? 86s : record.at + 500ms, Rule::d15);
+      rig.expect_stored(record, record.sequence < alarm ? 78s : record.at + 500ms, Rule::d15);
     }
-    std::vector<Nanoseconds> times;
-    for (Sequence sequence = 1; sequence < alarm; ++sequence)
-      times.push_back(rig.stored_at(scenario_.record(sequence)));
-    std::ranges::sort(times);
-    Nanoseconds read_at{0};
-    for (const Nanoseconds at : times) {
-      read_at = std::max(read_at, at) + 5ms;
-      rig.expect(limit != Limit::none || read_at - at < 200 * 5ms, Rule::d15, "the subscriber's queue grows");
-    }
+    if (limit == Limit::none) expect_no_overflow(rig, 5ms);
   }
 
-  // The forwarder wakes while a burst is being committed. Another topic may have no subscriber.
-  void live_burst() {
-    constexpr std::size_t kBurst = 1000;
-    const bool has_held_topic = pick({false, true});
+  // A burst that fits a subscriber's queue is not delayed. Other topics may have no subscriber.
+  void small_burst() {
+    constexpr std::size_t kBurst = 890;
+    const std::size_t unread = pick({0U, 1U, 200U});
     scenario_.is_paced = true;
-    add(1, 1s, 0s, 1).subject = kAlarms;
+    add(1, 1s, 0s, 1);
+    for (std::size_t topic = 0; topic < unread; ++topic) add(1, 10s, 0s, 1).subject = 100 + topic;
     add(kBurst, 10s, 0s, 3);
     ScriptRig rig(scenario_, journal_, {.drain = Drain::priority});
     rig.respond = [&](const Record& record, Nanoseconds) {
-      return has_held_topic && record.subject == kAlarms ? hold_lane("no_subscriber") : accepted();
+      return record.subject >= 100 ? hold_lane("no_subscriber") : accepted();
     };
-    rig.run_until(9990ms);
-    rig.begin_commit(kBurst);
     rig.run_until(1min);
     for (const Record& record : std::span(scenario_.records).last(kBurst))
       rig.expect_stored(record, record.at + 500ms, Rule::d15);
+  }
+
+  // A file's rows arrive within seconds, during an outage or not. The subscriber takes 120 a second.
+  void large_burst() {
+    const std::size_t rows = pick({2200U, 14'000U});
+    const Nanoseconds outage = pick({0min, 1min}), begins = pick({10s, 14s, 19s}), every = pick({0us, 500us});
+    scenario_.is_paced = true;
+    add(10, 0s, 1s, 1);
+    add(rows, begins, every, 3);
+    ScriptRig rig(scenario_, journal_, {});
+    rig.respond = [&](const Record&, Nanoseconds at) { return at < outage ? hold_target("unreachable") : accepted(); };
+    rig.run_until(outage);
+    rig.forwarder().kick();
+    rig.run_until(5min);
+    for (const Record& record : scenario_.records) rig.expect_stored(record, 200s, Rule::d15);
+    expect_no_overflow(rig, Nanoseconds(1s) / 120);
+  }
+
+  // Files arrive at 200 rows a second on average. The last one is delivered before another would be due.
+  void periodic_files() {
+    constexpr int kFiles = 8;
+    const Nanoseconds period = pick({30s, 45s, 60s});
+    scenario_.is_paced = true;
+    for (int file = 0; file < kFiles; ++file) add(static_cast<std::size_t>(period / 5ms), period * file, 0s, 3);
+    ScriptRig rig(scenario_, journal_, {});
+    rig.respond = [](const Record&, Nanoseconds) { return accepted(); };
+    rig.run_until(period * (kFiles + 1));
+    for (const Record& record : scenario_.records) rig.expect_stored(record, period * kFiles, Rule::d15);
   }
 
   // The device goes on accepting 500 records a second.
@@ -229,6 +248,19 @@ class Drains {
     }
   }
 
+  // A broker queues 1,000 messages for a subscriber that needs so long for each.
+  void expect_no_overflow(ScriptRig& rig, Nanoseconds each) const {
+    std::vector<Nanoseconds> times(scenario_.records.size());
+    std::ranges::transform(scenario_.records, times.begin(), [&](const Record& one) { return rig.stored_at(one); });
+    std::ranges::sort(times);
+    Nanoseconds read_at{0};
+    for (const Nanoseconds at : times) {
+      if (at == kNever) break;
+      read_at = std::max(read_at, at) + each;
+      rig.expect(read_at - at < 1000 * each, Rule::d15, "the subscriber's queue overflows");
+    }
+  }
+
   static bool names_limit(ScriptRig& rig) {
     const auto is_limit = [](const RetentionFinding& note) { return note.code == std::string_view("drain_rate"); };
     return std::ranges::any_of(rig.forwarder().status().retention, is_limit);
@@ -250,7 +282,9 @@ void run_drains(std::uint64_t seed, Journal& journal) {
   if (journal.violations.empty()) Drains(seed, journal).flaky_server();
   if (journal.violations.empty()) Drains(seed, journal).bad_record();
   if (seed % 4 == 1 && journal.violations.empty()) Drains(seed, journal).slow_subscriber();
-  if (seed % 4 == 3 && journal.violations.empty()) Drains(seed, journal).live_burst();
+  if (seed % 4 == 3 && journal.violations.empty()) Drains(seed, journal).small_burst();
+  if (seed % 8 == 0 && journal.violations.empty()) Drains(seed, journal).large_burst();
+  if (seed % 50 == 4 && journal.violations.empty()) Drains(seed, journal).periodic_files();
   if (seed % 50 == 3 && journal.violations.empty()) Drains(seed, journal).busy_device(5s);
   if (seed == kSeedOfLongOutage && journal.violations.empty()) Drains(seed, journal).busy_device(1h);
 }

@@ -27,7 +27,6 @@ class ScriptRig : private Target, private Clock {
   Forwarder& forwarder() { return *forwarder_; }
   bool is_at_limit() { return *limit_.is_reached(); }
   void remove(const Record& record) { spool_.expire(record); }
-  void begin_commit(std::size_t records) { spool_.begin_commit(records); }
   // kNever if the upstream has not accepted it.
   Nanoseconds stored_at(const Record& record) const { return stored_at_.at(record.sequence); }
   template <typename... Values>

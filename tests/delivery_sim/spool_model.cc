@@ -101,7 +101,7 @@ Result<std::vector<RecordSummary>> Spool::list(Sequence after, std::size_t limit
 }
 
 Sequence Spool::next_sequence() const {
-  return parts_->model.first_free();
+  return parts_->model.next_sequence();
 }
 
 Result<void> Spool::settle(TargetNumber target, std::span<const Settlement> settlements) {

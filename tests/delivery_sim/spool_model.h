@@ -40,9 +40,6 @@ class SpoolModel {
   bool is_due(TargetNumber target, Sequence sequence);
   void settle(TargetNumber target, const Settlement& settlement);
   Sequence next_sequence() const { return accepted_.size() + 1; }
-  // The next records take their sequences now, and can be read only after add().
-  void begin_commit(std::size_t records) { first_free_ = next_sequence() + records; }
-  Sequence first_free() const { return std::max(first_free_, next_sequence()); }
   std::uint64_t removals() const { return removals_; }
 
   // For messages from the hub, which need all three.
@@ -67,7 +64,7 @@ class SpoolModel {
   const OnSettle on_settle_;
   std::vector<Queue> queues_;
   std::vector<WallTime> accepted_;
-  Sequence first_of_run_ = 1, first_free_ = 1;
+  Sequence first_of_run_ = 1;
   std::uint64_t removals_ = 0;
   std::unique_ptr<Spool> spool_;
 };

@@ -35,7 +35,7 @@ Result<void> Replayer::wait_for_pace(const DueRecord& record) {
   const auto wait = [&] { return pace_.wait(record, pace_.rate(), system_clock().monotonic()); };
   if (wait() > Nanoseconds(0)) HOLDFAST_TRY(flush());
   std::this_thread::sleep_for(wait());
-  pace_.pay(record, pace_.rate(), system_clock().monotonic());
+  pace_.pay(pace_.rate(), system_clock().monotonic());
   pace_.count(record, system_clock().monotonic());
   return {};
 }

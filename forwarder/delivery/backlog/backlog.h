@@ -108,8 +108,6 @@ class Backlog {
   bool is_full() const { return room(window().records).priorities < kPriorities; }
   bool takes_nothing() const { return room(ordinary_limit_).priorities == 0; }
   bool has_unread() const { return has_unread_; }
-  // Above every pending record, if the last read() got to their end. next_sequence() also covers commits in progress.
-  std::optional<Sequence> end_of_pending() const;
   // Until the next read(), unread records may be due before those that are known.
   bool is_rewound() const { return is_rewound_; }
   bool seeks_small() const { return seeks_small_ && has_unread_; }

@@ -153,11 +153,6 @@ Result<void> Backlog::read(Reading reading, int turns) {
   return now >= untracked_at() ? fetch_untracked() : Result<void>();
 }
 
-std::optional<Sequence> Backlog::end_of_pending() const {
-  if (has_unread_ || is_rewound_ || lacked_room_) return std::nullopt;
-  return std::ranges::max(cursor_.after) + 1;
-}
-
 // M10. On a full disk a late message stays in the spool, as in load().
 Result<void> Backlog::fetch_next_message() {
   for (const Sequence sequence : messages_.late_at(times_.hub_time())) {

@@ -92,7 +92,7 @@ def expect_publishes(run: Run, log: Path) -> None:
 def log_to_broker(run: Run) -> None:
     address, log = start_broker(run)
     device = follow_log(run, "--to", f"mqtt://{address}")
-    edit(device, 'type = "mqtt"\n', 'type = "mqtt"\nallow_discard = true\n')
+    edit(device, 'type = "mqtt"\n', 'type = "mqtt"\nallow_discard = true\nrecords_per_second = 1000000\n')
     with run.timed():
         device.run("sync")
     expect_publishes(run, log)
