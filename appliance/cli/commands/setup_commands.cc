@@ -311,6 +311,8 @@ void add_add_command(CommandTree& tree) {
   add->add_flag("--new-form", options->new_form, "Let it send that backlog in another form")->needs(replace);
   add->add_flag("--dry-run", options->dry_run, "Only print the difference");
   InitOptions& init = options->init;
+  CLI::Option* spool = add->add_flag("--spool", init.spool, "Give a gateway a spool, which an MQTT broker needs");
+  add->add_flag("--no-spool", init.no_spool, "Add such a broker without one")->excludes(spool);
   add_keep_option(*add, init);
   add_source_options(*add, init, "Address of an HTTP source; mqtt://ADDRESS or\nnats://ADDRESS for that protocol");
   add_time_options(*add, init);

@@ -450,6 +450,29 @@ TEST_F(AddCommand, GatewayWithoutASpool_IsReloadedWithItsNewTarget) {
   EXPECT_EQ(targets.list()[0]["name"].text(), "disk");
 }
 
+TEST_F(AddCommand, BrokerAtAGatewayWithoutASpool_NeedsAChoice) {
+  for (const char* hub : {"hub", "stateless"}) {
+    shell_.ok(
+        fmt::format("holdfast gateway init {} --listen {} --web {} --to out", hub, free_address(), free_address()));
+  }
+  const std::string to = "--to mqtt://" + free_address(), before = snapshot();
+  const ProgramAnswer answer = shell_.run("holdfast add -c hub " + to);
+  EXPECT_EQ(answer.code, 2);
+  EXPECT_CONTAINS(answer.err, "add --spool, or --no-spool");
+  EXPECT_EQ(snapshot(), before);
+
+  start_hub();
+  EXPECT_CONTAINS(shell_.ok("holdfast add -c hub --spool " + to), "restart the gateway");
+  shell_.stop();
+  start_hub();
+  EXPECT_CONTAINS(shell_.ok("holdfast check -c hub"), "with a spool");
+  EXPECT_CONTAINS(shell_.ok("holdfast add -c hub --spool " + to), "has these settings already");
+
+  shell_.ok("holdfast add -c stateless --no-spool " + to);
+  shell_.ok("holdfast add -c stateless --replace cloud --to mqtt://" + free_address());
+  EXPECT_EQ(file_text(shell_ / "stateless/gateway.toml").find("[spool]"), std::string::npos);
+}
+
 TEST_F(AddCommand, BadOptions_AreNamed_AndChangeNothing) {
   const std::string listen = free_address();
   shell_.init("box --to https://api.example/in --listen " + listen);

@@ -22,6 +22,7 @@ namespace fs = std::filesystem;
 
 constexpr const char* kRestartSentence =
     "The service runs another release. Run `holdfast check`, and then restart the service to apply the change.\n";
+constexpr const char* kSpoolSentence = "A reload cannot add a spool, so restart the gateway to apply the change.\n";
 
 class ConfigExtender {
  public:
@@ -39,6 +40,10 @@ class ConfigExtender {
     HOLDFAST_TRY(change_.check_release());
     HOLDFAST_TRY(add_directories(addition.plan, addition.written, files_));
     HOLDFAST_TRY(add_access_files(addition.plan, addition.written, files_));
+    // A key that exists was left by an interrupted run, or made by the owner.
+    const fs::path spool_key = addition.plan.directory / kGatewaySpoolKeyFile;
+    if (addition.plan.takes_custody && !change_.has_spool() && !name_exists(spool_key))
+      HOLDFAST_TRY(files_.add_key(spool_key));
     HOLDFAST_TRY(give_to_service(addition));
     auto after = change_.check(edited);
     if (!after) return after.error();
@@ -74,6 +79,8 @@ class ConfigExtender {
                                      name.ends_with(".pub") ? 0644 : secret_mode));
     }
     for (const fs::path& path : files_.created()) {
+      // A unit passes this key as a credential.
+      if (!user && path.filename() == kGatewaySpoolKeyFile) HOLDFAST_TRY(set_owner_durably(path, user_id, group, 0600));
       if (std::error_code ignored; !fs::is_directory(path, ignored)) continue;
       const bool is_written =
           !user || path == plan.out_directory || (path == plan.drop_directory && plan.deletes_files());
@@ -156,8 +163,8 @@ Result<AddReport> add_to_config(const std::string& file, AddOptions options, con
 
   ConfigDocument document(text.text);
   const Ask never = [](const std::string&) { return std::optional<std::string>(); };
-  auto addition = plan_addition(options, {change.config(), change.is_gateway(), text.directory}, document,
-                                options.dry_run ? never : ask);
+  const ExistingConfig existing{change.config(), change.is_gateway(), text.directory, change.unit().has_value()};
+  auto addition = plan_addition(options, existing, document, options.dry_run ? never : ask);
   if (!addition) return addition.error();
   if (!addition->obstacle.empty()) return AddReport{manual_text(*addition), addition->obstacle};
   const InitPlan& plan = addition->plan;
@@ -174,6 +181,8 @@ Result<AddReport> add_to_config(const std::string& file, AddOptions options, con
   }
 
   const bool needs_restart = !options.init.sample.completes.empty() && change.leave_other_release_alone();
+  const bool adds_spool = plan.takes_custody && !change.has_spool();
+  if (adds_spool) change.leave_service_alone();
   AddReport report;
   if (change.has_spool() && !options.replace.empty() && options.replace != plan.target_name())
     report.heir = plan.target_name();
@@ -197,7 +206,8 @@ Result<AddReport> add_to_config(const std::string& file, AddOptions options, con
   }
   const auto running = extender.commit(edited);
   if (!running) return running.error();
-  report.text = addition->summary + (needs_restart ? kRestartSentence : reload_sentence(*running)) +
+  const char* effect = adds_spool ? kSpoolSentence : needs_restart ? kRestartSentence : reload_sentence(*running);
+  report.text = addition->summary + effect +
                 added_steps({options.init, plan, addition->streams, "", *warnings, program, named.filename(), tables},
                             addition->written);
   report.text += *rows + inheritance;

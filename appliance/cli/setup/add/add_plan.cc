@@ -51,6 +51,8 @@ Result<void> check_combination(const AddOptions& add, bool is_gateway) {
         "`holdfast add --help`; to change a target, repeat its --to with --replace NAME");
   if (is_gateway && (has_source || !options.gateway.empty()))
     return refusal("this is a gateway's configuration, which takes no source and no other gateway; use --to");
+  if (!is_gateway && (options.spool || options.no_spool))
+    return refusal("--spool and --no-spool apply to a gateway; a device always has a spool");
   if (!options.from.empty() && !options.listen.empty())
     return refusal("--from and --listen are two sources; add one at a time");
   if (!add.replace.empty() && (has_source || !has_target))
@@ -170,6 +172,7 @@ class AdditionPlanner {
     if (inherits_zone && plan_.kept_tables.empty())
       note(fmt::format("Times without an offset are in {}, as elsewhere in the file (--time-zone).", plan_.time_zone));
     add_notifications(config_, document_, made_);
+    if (plan_.is_gateway && !config_.takes_custody) HOLDFAST_TRY(decide_on_spool());
     if (options_.init.keep_delivered) HOLDFAST_TRY(keep_delivered(*options_.init.keep_delivered));
     return std::move(made_);
   }
@@ -180,8 +183,26 @@ class AdditionPlanner {
     if (made_.obstacle.empty()) made_.obstacle = why;
   }
 
+  // Only a spool can pace the devices' backlogs, whose rates add up (D15). An owner who replaces a broker has chosen.
+  Result<void> decide_on_spool() {
+    if (plan_.takes_custody) {
+      const char* key = plan_.is_service ? "credential" : "key_file";
+      add_section("spool", fmt::format("\n[spool]\n{} = {}\n", key, config_string(kGatewaySpoolKeyFile)));
+      note(fmt::format("Added a spool. Back up {}: the hub has the only copy of its queued records.",
+                       kGatewaySpoolKeyFile));
+      return {};
+    }
+    const TargetConfig* replaced = find_target(config_, options_.replace);
+    const bool is_new_broker =
+        made_.written.target && plan_.delivers_to_mqtt() && (replaced == nullptr || replaced->type != "mqtt");
+    if (!is_new_broker || options_.init.no_spool) return {};
+    return refusal(
+        "this gateway has no spool, so it would pass on a device's backlog at once, and the broker would drop what its "
+        "subscribers cannot queue; add --spool, or --no-spool if the broker's queues are large enough");
+  }
+
   Result<void> keep_delivered(const std::string& time) {
-    if (plan_.is_gateway && !plan_.takes_custody)
+    if (plan_.is_gateway && !config_.takes_custody)
       return refusal("--keep-delivered needs a spool, which this gateway lacks; give it on each device");
     const std::string literal = config_string(time), line = "keep_delivered = " + literal + '\n';
     made_.lines += "\n# Put this into [spool].\n" + line;
@@ -651,7 +672,8 @@ Result<Addition> plan_addition(const AddOptions& options, const ExistingConfig& 
   base.site = config.appliance.site;
   base.web = config.web.listen.value_or(ListenAddress());
   base.is_gateway = existing.is_gateway;
-  base.takes_custody = config.takes_custody;
+  base.takes_custody = config.takes_custody || options.init.spool;
+  base.is_service = existing.is_service;
   base.inputs = inputs_in(config, document);
   base.sample.usual_zone = stated_time_zone(document);
   if (!options.init.sample.completes.empty()) return plan_completion(options, config, document, std::move(base), ask);

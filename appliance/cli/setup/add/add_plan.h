@@ -24,6 +24,7 @@ struct ExistingConfig {
   const Config& config;  // without errors
   bool is_gateway = false;
   std::filesystem::path directory;  // absolute
+  bool is_service = false;          // a packaged unit runs it
 };
 
 struct Addition {

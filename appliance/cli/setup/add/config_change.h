@@ -33,6 +33,8 @@ class ConfigChange {
   // For a step of an upgrade, without which the service cannot restart. If it is of another release, it then counts as
   // not running. Returns whether that is so.
   bool leave_other_release_alone();
+  // For a change that needs a restart. The service then counts as not running.
+  void leave_service_alone() { leaves_service_alone_ = true; }
   // As `holdfast check` does, but it returns only the findings that are new. An old error is an `invalid` result.
   Result<LoadedConfig> check(const std::string& edited) const;
   // Replaces the file and reloads. Returns whether the service is running. After an error, it restores the file if it
