@@ -16,6 +16,11 @@ foreach(seed 642 651 739 752)
   add_readings_test(extended readings_seed_${seed} --seeds ${seed})
 endforeach()
 
+add_test(NAME readings_equal_times
+         COMMAND ${run_test} ${CMAKE_CURRENT_SOURCE_DIR}/equal_times.sh --program $<TARGET_FILE:holdfast>)
+set_tests_properties(readings_equal_times PROPERTIES LABELS readings SKIP_RETURN_CODE 77 TIMEOUT 900)
+add_to_tier(extended readings_equal_times NEEDS holdfast)
+
 # The target readings_mutants builds a program for each patch in mutants/, and fails unless a seed fails its check.
 set(runs)
 foreach(row "time_as_utc time spring,steady" "shared_digits missing equal_times" "dropped_origin origin two_loggers"
