@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(holdfast VERSION 0.8.0 LANGUAGES C CXX
+project(holdfast VERSION 0.9.0 LANGUAGES C CXX
         DESCRIPTION "Edge store-and-forward appliance for HTTP and NATS JetStream")
 
 set(CMAKE_CXX_STANDARD 20)
