@@ -346,6 +346,16 @@ TEST_F(InitSample, LogLineThatBeginsWithATime_KeepsIt_AndOthersPass) {
   EXPECT_EQ(config().find("line_start"), std::string::npos);
 }
 
+TEST_F(InitSample, RemarksAndSummaries_LeaveTheHeaderAndTheEarlierRows) {
+  for (const char* text :
+       {"n a\n1 2\n2 2\nTime set\n3 4\n4 4\n", "n a\n1 2\n2 2\nEnd now\nMean 2\n", "n|a\nTime|hh\nA|2\nB|2\n"}) {
+    fs::remove_all(shell_ / "box");
+    write_file("in/a.csv", text);
+    EXPECT_CONTAINS(shell_.init("box --from in --split csv --to out"), R"(,"a":2})");
+    EXPECT_CONTAINS(config(), "header_line = 1,");
+  }
+}
+
 TEST_F(InitSample, UnitsInAnotherEncoding_AreNotMadeARow) {
   const std::string text = "Probe\nDay,Temp,Volts\nYYYY-MM-DD,\xb0,V\n2026-03-01,8.5,12\n2026-03-02,8.6,12\n";
   EXPECT_CONTAINS(follow(text, "--to out"), R"({"Day":"2026-03-01","Temp":8.5,"Volts":12})");

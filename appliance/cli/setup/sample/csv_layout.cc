@@ -33,12 +33,16 @@ FirstCell first_cell_of(CsvCells cells) {
   return is_metadata_name(cell) ? FirstCell::metadata : FirstCell::text;
 }
 
+bool is_value_cell(FirstCell cell) {
+  return cell == FirstCell::number || cell == FirstCell::time;
+}
+
 struct TableStart {
   char delimiter = ',';
   std::uint64_t header_line = 0, last_text_line = 0;  // the latter may have units
   std::size_t width = 0, rows = 0;
   FirstCell header = FirstCell::text, first_row = FirstCell::text;
-  bool is_below_text = false, is_unclear = false;
+  bool is_unclear = false;
 };
 
 // The last lines of text above the last rows, if all are equally wide. Nothing if the first rows may be titles.
@@ -48,7 +52,7 @@ TableStart table_start_of(const FileStart& start, const SampledFormat& format, c
   if (const Result<bool> begun = lines.begin(rest, start.is_whole); !begun || !*begun) return {};
   lines.allow_carriage_return_endings(rest, start.is_whole);
   CsvReader reader(lines, delimiter);
-  TableStart table;
+  TableStart table, later;  // the latter begins at a further line of text that fits the table
   for (std::uint64_t line = 1; line < kHeaderSearchLines;) {
     const std::optional<CsvRecord> record = reader.next(rest, line, start.is_whole);
     if (!record) break;
@@ -57,16 +61,22 @@ TableStart table_start_of(const FileStart& start, const SampledFormat& format, c
     if (width < 2) continue;
     const bool fits = width <= table.width && table.width <= record->width;
     const FirstCell first = first_cell_of(record->cells);
-    const bool names_time_anew = first == FirstCell::time_name && table.header != first &&
-                                 table.first_row != FirstCell::time && width >= table.width;
+    const TableStart here{delimiter, record->line, record->line, width, 0, first};
     if (std::ranges::any_of(record->cells, is_csv_measurement)) {
+      // Titles begin with their names. Rows that begin with a value are none.
+      if (later.width > 0 && is_value_cell(first) && !is_value_cell(table.first_row)) {
+        const bool names_time = later.header == FirstCell::time_name && table.header != later.header;
+        names_time&& later.width == table.width ? void(table = later) : void(table.is_unclear |= table.rows > 0);
+      }
+      later = {};
       if (table.rows++ == 0) table.first_row = first;
-      if (std::exchange(table.is_below_text, false) && first != table.first_row) table.is_unclear = true;
       if (!fits) table = {};
-    } else if (fits && !names_time_anew) {
-      table.rows == 0 ? void(table.last_text_line = record->line) : void(table.is_below_text = true);
-    } else if (first != FirstCell::rule && (table.rows == 0 || width > table.width || names_time_anew)) {
-      table = {delimiter, record->line, record->line, width, 0, first};
+    } else if (fits) {
+      if (table.rows == 0) table.last_text_line = record->line;
+      later.header == FirstCell::time_name ? void(later.last_text_line = record->line) : void(later = here);
+    } else if (first != FirstCell::rule && (table.rows == 0 || width > table.width)) {
+      table = here;
+      later = {};
     }
   }
   return table.rows > 0 && !table.is_unclear ? table : TableStart();
