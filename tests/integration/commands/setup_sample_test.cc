@@ -281,6 +281,12 @@ TEST_F(InitSample, MessageForADirectory_GetsItsLineEnding) {
   EXPECT_EQ(files_below(shell_ / "in"), Texts{"two\n"});
 }
 
+TEST_F(InitSample, Sample_SaysNothingAboutTheLastLineOfDroppedFiles) {
+  write_file("sample.json", "{\"level\":1}\n");
+  shell_.init("box --from in --split lines --sample sample.json --to out");
+  EXPECT_EQ(config().find("\nneeds_line_ending"), std::string::npos);
+}
+
 TEST_F(InitSample, TitlesInTheShapeOfATable_AreNotTakenForIt) {
   for (const std::string titles : {"--------,--------\nLogger version, 2.4\nsamples, 40\n--------,--------\n",
                                    "model,Probe\nversion,2.4\n", "Model,Probe\n"}) {

@@ -69,6 +69,7 @@ void settle_loggers(InitPlan& plan, const SampledFiles& files, const Ask& ask) {
 void settle_line_endings(InitPlan& plan, const SampledFiles& files) {
   SamplePlan& sample = plan.sample;
   if (plan.drop_directory.empty() || plan.split.empty() || sample.keeps_layout) return;
+  if (!sample.options.file.empty()) return;  // an editor may have ended a sample's last line
   std::size_t ended = 0;
   std::vector<std::string> lacking;
   for (const SampledFile& file : files) {
