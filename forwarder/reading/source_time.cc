@@ -41,14 +41,6 @@ const char* source_time_rule(std::string_view value) {
   return value == kLineStartTime ? nullptr : time_source_rule(value);
 }
 
-// The first word, perhaps in brackets, if it is a date with a time. Otherwise empty.
-std::string time_at_line_start(std::string_view line) {
-  if (line.starts_with('[')) line.remove_prefix(1);
-  line = line.substr(0, std::min(line.find_first_of(" \t]"), kLongestTimeText));
-  const WrittenTime written = parse_written_time(line).value_or(WrittenTime());
-  return std::string(written.date && written.time ? line : "");
-}
-
 // A bare number, a word or a line of text has no fields.
 bool may_have_fields(ByteView payload) {
   const std::string_view text = bare_json_text(as_text(payload));
@@ -62,6 +54,18 @@ const char* time_source_rule(std::string_view value) {
   return source && source->is_from_message()
              ? nullptr
              : R"(must be "field:PATH", "header:NAME" or a template like "{2}"; remove it to use the record's time)";
+}
+
+LeadingTime time_at_line_start(std::string_view line) {
+  if (line.starts_with('[')) line.remove_prefix(1);
+  line = line.substr(0, kLongestTimeText);
+  const std::size_t first_end = std::min(line.find_first_of(" \t]"), line.size());
+  for (const std::size_t end : {first_end, line.find_first_of(" \t]", first_end + 1)}) {
+    const std::string_view text = trim_ends(line.substr(0, end), ":,;");
+    const WrittenTime written = parse_written_time(text).value_or(WrittenTime());
+    if (written.date && written.time) return {text, !written.offset};
+  }
+  return {};
 }
 
 std::shared_ptr<const SourceTime> SourceTime::read(ConfigTable& source) {
@@ -112,7 +116,10 @@ Result<std::string> SourceTime::text_of(const Reading& reading) const {
     text.append(text.empty() ? "" : " ").append(buffer);
   }
   for (const ValueSource& source : sources_) {
-    if (source.source_text == kLineStartTime) return time_at_line_start(as_text(reading.envelope.payload));
+    if (source.source_text == kLineStartTime) {
+      const LeadingTime found = time_at_line_start(as_text(reading.envelope.payload));
+      return std::string(found.is_local && !syntax_.zone ? "" : found.text);
+    }
     const std::string_view part = source.text(reading, buffer).value_or("");
     if (!part.empty()) {
       text.append(text.empty() ? "" : " ").append(part.substr(0, kLongestTimeText));

@@ -41,6 +41,13 @@ class SourceTime {
   std::uint64_t checksum_ = 0;
 };
 
+struct LeadingTime {
+  std::string_view text{};  // empty if there is none
+  bool is_local = false;    // it has no offset
+};
+// The first one or two words of a line, perhaps in brackets, if they are a date with a time.
+LeadingTime time_at_line_start(std::string_view line);
+
 // A TextRule for the entries of a key `time`.
 const char* time_source_rule(std::string_view value);
 

@@ -49,6 +49,19 @@ std::string time_of(const std::string& keys, std::string_view payload) {
 
 const std::string kTimeOfReceipt = "2026-10-25T01:10:00.000";
 
+TEST(LineStart, TimeWithAnOffset_DatesItsLine_AndALocalOneOnlyWithAZone) {
+  const auto sent = [](const std::string& keys, const char* line) {
+    return sent_with(keys, accepted_with(keys, line));
+  };
+  const std::string keys = "time = 'line_start'\n";
+  for (const char* line : {"2026-03-02T10:00:00Z a", "2026-03-02 11:00:00+01:00 a", "2026-03-02T10:00:00Z: a",
+                           "[2026-03-02T10:00:00Z] a", "2026-03-02T10:00:00Z"})
+    EXPECT_EQ(sent(keys, line), "2026-03-02T10:00:00.000") << line;
+  for (const char* line : {"2026-03-02T11:00:00 a", "2026-03-02 is a Monday", "a", ""})
+    EXPECT_EQ(sent(keys, line), "2026-10-25T01:10:00.000") << line;
+  EXPECT_EQ(sent(keys + "time_zone = 'Europe/Berlin'", "2026-03-02T11:00:00 a"), "2026-03-02T10:00:00.000");
+}
+
 TEST(OwnTimes, OffsetsAndUnixTimes_NeedNoZone) {
   for (const std::string time : {R"("2026-03-01T12:00:00.25+02:00")", "1772359200.25", "1772359200250",
                                  "1772359200250000", R"("1772359200250000000")"})

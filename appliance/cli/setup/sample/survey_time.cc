@@ -14,7 +14,6 @@
 #include "appliance/service/terminal/terminal_text.h"
 #include "forwarder/reading/source_time.h"
 #include "forwarder/settings/config_table.h"
-#include "forwarder/time/time_parser.h"
 #include "spool/base/ascii.h"
 #include "spool/base/text_encoding.h"
 
@@ -239,11 +238,9 @@ Result<void> use_found_time(InitPlan& plan, const FoundTime& time) {
 bool lines_begin_with_instants(const InitPlan& plan) {
   if (plan.split != "lines" || plan.listen) return false;
   bool has_instant = false;
-  for (std::string_view line : plan.sample.rows) {
-    if (line.starts_with('[')) line.remove_prefix(1);
-    const WrittenTime time = parse_written_time(line.substr(0, line.find_first_of(" \t]"))).value_or(WrittenTime());
-    if (time.date && time.time && !time.offset) return false;
-    has_instant = has_instant || (time.date && time.time);
+  for (const std::string& line : plan.sample.rows) {
+    const LeadingTime time = time_at_line_start(line);
+    has_instant = has_instant || (!time.text.empty() && !time.is_local);
   }
   return has_instant;
 }
