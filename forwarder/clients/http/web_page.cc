@@ -1,5 +1,8 @@
 #include "forwarder/clients/http/web_page.h"
 
+#include <algorithm>
+#include <array>
+
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -24,7 +27,9 @@ bool is_html_document(std::string_view body) {
   const auto begins_with_tag = [body](std::string_view tag) {
     return equal_ignoring_case(body.substr(0, body.find_first_of("> \t\r\n", tag.size())), tag);
   };
-  return begins_with_tag("<!doctype html") || begins_with_tag("<html");
+  // A page may omit its outer tags, but a script's short confirmation has no head.
+  constexpr auto kTags = std::to_array<std::string_view>({"<!doctype html", "<html", "<head", "<meta", "<script"});
+  return std::ranges::any_of(kTags, begins_with_tag);
 }
 
 bool is_web_page(std::string_view content_type, std::string_view body) {

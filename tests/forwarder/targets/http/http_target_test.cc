@@ -206,9 +206,10 @@ TEST(HttpTarget, HtmlDocument_ConfirmsOnlyIfExpected_AndOtherBodiesDo) {
     return deliver(target, records(1)).count(OutcomeKind::delivered) == 1;
   };
   for (const char* body : {"", "Data saved", "<p>Data saved</p>", "<?xml version='1.0'?>\n<ok/>", "<htmlResult/>",
-                           "<!DOCTYPE reply><reply/>", "<!-- <html>", R"({"echo":"<html>"})"})
+                           "<header/>", "<!DOCTYPE reply><reply/>", "<!-- <html>", R"({"echo":"<html>"})"})
     EXPECT_TRUE(confirms(body)) << body;
-  for (const char* body : {"<!doctype html>Sign in", "\xEF\xBB\xBF\r\n<HTML lang=en>", "<html",
+  for (const char* body : {"<!doctype html>Sign in", "\xEF\xBB\xBF\r\n<HTML lang=en>", "<html", "<head><title>Sign in",
+                           "<meta http-equiv=refresh>", "<script>location='/login'",
                            "<!-- licence -->\n<!DOCTYPE html>", "<?xml version='1.0'?><html\nxmlns='x'>"})
     EXPECT_FALSE(confirms(body)) << body;
   options.expect.body = "*Data saved*";
