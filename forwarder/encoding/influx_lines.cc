@@ -71,9 +71,22 @@ std::vector<std::size_t> influx_field_hashes(std::string_view text) {
 }
 
 // A time that is out of range stays so.
+// By the limits that InfluxDB 3 documents.
+std::int64_t guessed_influx_unit(std::int64_t time) {
+  std::int64_t unit = std::nano::den;
+  for (std::int64_t limit = 5 * unit; unit > 1 && time / limit != 0; limit *= 1000) unit /= 1000;
+  return unit;
+}
+
+// Only InfluxDB 3's own API guesses by default, and only it knows the name "nanosecond".
+bool guesses_influx_unit(std::string_view path) {
+  return path.ends_with("/write_lp");
+}
+
 std::optional<std::int64_t> scaled_influx_time(std::string_view text, std::int64_t unit) {
   const std::optional<std::int64_t> time = parse_decimal<std::int64_t>(text);
   if (!time) return std::nullopt;
+  if (unit == kGuessedInfluxUnit) unit = guessed_influx_unit(*time);
   return *time > INT64_MAX / unit || *time < INT64_MIN / unit ? INT64_MAX : *time * unit;
 }
 
@@ -107,7 +120,8 @@ std::optional<std::int64_t> influx_precision(std::string_view query) {
                                                       {"s", 1s},
                                                       {"second", 1s},
                                                       {"m", 1min},
-                                                      {"h", 1h}});
+                                                      {"h", 1h},
+                                                      {"auto", Nanoseconds(kGuessedInfluxUnit)}});
   while (!query.empty()) {
     std::string_view value = take_until(query, "&");
     if (take_until(value, "=") != "precision") continue;
@@ -115,6 +129,11 @@ std::optional<std::int64_t> influx_precision(std::string_view query) {
     return unit == kUnits.end() ? 1 : unit->second.count();
   }
   return std::nullopt;
+}
+
+std::int64_t influx_unit_of_url(std::string_view url) {
+  const bool guesses = guesses_influx_unit(take_until(url, "?"));
+  return influx_precision(url).value_or(guesses ? kGuessedInfluxUnit : 1);
 }
 
 bool is_influx_point(std::string_view lines) {
@@ -151,12 +170,15 @@ std::size_t influx_point_size(std::string_view lines) {
   return point.size();
 }
 
-std::string without_influx_precision(std::string_view url) {
+std::string influx_url_for_nanoseconds(std::string_view url) {
   std::string kept(take_until(url, "?"));
-  for (char joint = '?'; !url.empty();) {
+  const bool guesses = guesses_influx_unit(kept);
+  char joint = '?';
+  while (!url.empty()) {
     const std::string_view parameter = take_until(url, "&");
     if (!parameter.starts_with("precision=")) kept.append(1, std::exchange(joint, '&')).append(parameter);
   }
+  if (guesses) kept.append(1, joint).append("precision=nanosecond");
   return kept;
 }
 

@@ -12,8 +12,14 @@
 
 namespace holdfast {
 
+// In place of a unit: InfluxDB 3's `auto`, with which each timestamp's size decides.
+inline constexpr std::int64_t kGuessedInfluxUnit = 0;
+
 // The nanoseconds in the unit that the query's parameter `precision` names. Nothing if it has none.
 std::optional<std::int64_t> influx_precision(std::string_view query);
+
+// The unit in which the server reads the timestamps that are sent to this URL.
+std::int64_t influx_unit_of_url(std::string_view url);
 
 // A quick test that rules out JSON objects, numbers and words.
 inline bool may_be_influx_point(std::string_view text) {
@@ -28,7 +34,7 @@ bool lacks_influx_time(std::string_view lines);
 std::size_t influx_point_size(std::string_view lines);
 
 // The URL for points whose times are in nanoseconds.
-std::string without_influx_precision(std::string_view url);
+std::string influx_url_for_nanoseconds(std::string_view url);
 
 struct InfluxTimes {
   std::int64_t added = 0;     // to the first point that has none, and to those that share its row

@@ -12,6 +12,7 @@
 #include "forwarder/encoding/json_text.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/reading/origin.h"
+#include "forwarder/reading/own_time.h"
 #include "forwarder/settings/config_table.h"
 #include "spool/base/byte_scan.h"
 #include "spool/record/identity.h"
@@ -75,16 +76,35 @@ std::string word_as_json(std::string_view text) {
   return is_text ? json_quoted(text, JsonEscapes::shortest) : std::string();
 }
 
+// Parses the payload, or its copy in `blanked` if it has a NaN. Values have the same positions in both.
+JsonView view_with_blanks(ByteView payload, std::optional<Bytes>& blanked) {
+  JsonView json(bare_json_text(as_text(payload)));
+  if (json.error()) blanked = with_blanked_non_finite(payload);
+  if (blanked) json = JsonView(bare_json_text(as_text(*blanked)));
+  return json;
+}
+
+// The milliseconds that must replace `text`, the time of a dated object. Nothing if it is right, or nothing better is
+// known. The record's time counts only if its source has read it, and `is_whole_payload`.
+std::optional<std::int64_t> corrected_milliseconds(const Envelope& envelope, std::string_view text,
+                                                   bool is_whole_payload) {
+  constexpr auto kUnit = static_cast<std::int64_t>(AddedTime::Format::unix_ms);
+  const std::int64_t record_ns = timestamp_of(envelope);
+  const std::optional<std::int64_t> written = parse_decimal<std::int64_t>(text.substr(0, text.find('.')));
+  const Result<OwnTime> time = read_own_time({}, text, record_ns);
+  std::optional<std::int64_t> stated;
+  if (time && time->type == OwnTime::Type::instant) stated = time->first_ns / kUnit;
+  if (written && (written == stated || written == record_ns / kUnit)) return std::nullopt;
+  if (!is_whole_payload || envelope.reading.settings == 0) return stated;
+  return (record_ns / kUnit) + static_cast<std::uint32_t>(envelope.reading.shift_ms);
+}
+
 // Appends an object, or an array of objects, with "SITE/" before each name under `wrap`. Returns false and appends
 // nothing if there is no such name.
 bool append_with_site_prefix(std::string_view site, std::string_view wrap, ByteView payload, Bytes& out) {
   std::optional<Bytes> blanked;
-  JsonView json(bare_json_text(as_text(payload)));
-  if (json.error()) {
-    blanked = with_blanked_non_finite(payload);
-    if (!blanked) return false;
-    json = JsonView(bare_json_text(as_text(*blanked)));
-  }
+  const JsonView json = view_with_blanks(payload, blanked);
+  if (json.error()) return false;
   const std::string_view whole = as_text(payload), parsed = blanked ? as_text(*blanked) : whole;
   std::string buffer;
   const std::string prefix = std::string(as_json_name(site, buffer)) + '/';
@@ -223,12 +243,48 @@ bool AddedTime::carries_origin(const Envelope& envelope, ByteView payload) const
 }
 
 bool AddedTime::append(const Envelope& envelope, std::string_view site, ByteView payload, Bytes& out) const {
-  if (!site_prefix_ || is_piece(envelope)) return append_with_time(envelope, payload, out);
-  Bytes dated;
-  const bool has_gained_time = append_with_time(envelope, payload, dated);
-  if (append_with_site_prefix(site, wrap_, has_gained_time ? ByteView(dated) : payload, out)) return true;
-  put_text(out, as_text(dated));
-  return has_gained_time;
+  if (wrap_.empty() || is_piece(envelope)) return append_with_time(envelope, payload, out);
+  Bytes converted, dated;
+  if (append_with_milliseconds(envelope, payload, converted)) payload = converted;
+  if (append_with_time(envelope, payload, dated)) payload = dated;
+  if (site_prefix_ && append_with_site_prefix(site, wrap_, payload, out)) return true;
+  if (converted.empty() && dated.empty()) return false;
+  put_text(out, as_text(payload));
+  return true;
+}
+
+// V7. ThingsBoard reads any number as milliseconds.
+bool AddedTime::append_with_milliseconds(const Envelope& envelope, ByteView payload, Bytes& out) const {
+  const std::string_view whole = as_text(payload);
+  if (format_ != Format::unix_ms || !envelope.reading.is_marked || whole.find(wrap_) == std::string_view::npos)
+    return false;
+  std::optional<Bytes> blanked;
+  const JsonView json = view_with_blanks(payload, blanked);
+  if (json.error()) return false;
+  const char* const parsed = blanked ? as_text(*blanked).data() : whole.data();
+  const bool is_array = json.root().type == JsonType::array;
+  std::string buffer;
+  std::size_t copied = 0;
+  const auto convert_time = [&](const JsonField& member) {
+    if (member.decoded_name(buffer, kMaxFieldPath) != field_) return true;
+    const std::string_view text = member.type == JsonType::string ? member.decoded_string(buffer) : member.text;
+    const auto begin = static_cast<std::size_t>(member.text.data() - parsed);
+    const bool is_blanked = member.type == JsonType::number && !whole.substr(begin).starts_with(member.text);
+    if (const auto milliseconds = is_blanked ? std::nullopt : corrected_milliseconds(envelope, text, !is_array)) {
+      put_text(out, whole.substr(copied, begin - copied));
+      put_text(out, std::to_string(*milliseconds));
+      copied = begin + member.text.size();
+    }
+    return false;
+  };
+  const auto convert = [&](const JsonField& object) {
+    if (object.type == JsonType::object && is_dated(json, object)) json.for_each_member(object, convert_time);
+    return true;
+  };
+  if (is_array) json.for_each_member(json.root(), convert);
+  convert(json.root());
+  if (copied != 0) put_text(out, whole.substr(copied));
+  return copied != 0;
 }
 
 bool AddedTime::append_with_time(const Envelope& envelope, ByteView payload, Bytes& out) const {

@@ -29,6 +29,7 @@ class AddedTime {
   // The names are UTF-8. With an empty `wrap`, the field joins the payload's own members. With one, the result has
   // ThingsBoard's form: an object is dated only if it has both members, each object of an array is dated, and a bare
   // value is named after its subject. The values also get the record's origin, and milliseconds its `shift_ms`.
+  // In milliseconds, a dated object's own time is converted to them.
   // With `site_prefix`, which needs `wrap`, each value's name begins with "SITE/", also in an object that has its time.
   AddedTime(std::string field, Format format, std::string_view wrap, bool site_prefix = false);
   // Nothing if the target lacks the key.
@@ -43,6 +44,7 @@ class AddedTime {
   std::size_t most_added_bytes() const;
 
  private:
+  bool append_with_milliseconds(const Envelope& envelope, ByteView payload, Bytes& out) const;
   bool append_with_time(const Envelope& envelope, ByteView payload, Bytes& out) const;
   bool is_dated(const JsonView& json, const JsonField& object) const;
   // `value` is JSON, but no array. The objects of one array get a millisecond each, by their `position`.

@@ -93,11 +93,6 @@ bool may_write_line_protocol(const HttpTargetOptions& options) {
   return options.url.find("{path}") != std::string::npos || is_influx_write_url(options.url);
 }
 
-std::int64_t unit_of_url(std::string_view url) {
-  take_until(url, "?");
-  return influx_precision(url).value_or(1);
-}
-
 // The producer knows it best, even if the URL does not pass its query on.
 std::int64_t unit_of_lines(const Envelope& envelope, std::int64_t of_url) {
   return influx_precision(producer_query(envelope)).value_or(of_url);
@@ -133,7 +128,7 @@ bool RequestBuilder::writes_lines(std::string_view url) const {
 
 bool RequestBuilder::needs_nanoseconds(const Envelope& envelope, ByteView decoded, std::string_view url) const {
   if (!writes_lines(url) || has_times_of_earlier_release(options_, envelope)) return false;
-  const std::int64_t unit = unit_of_url(url);
+  const std::int64_t unit = influx_unit_of_url(url);
   return unit_of_lines(envelope, unit) != unit || (unit != 1 && lacks_influx_time(as_text(decoded)));
 }
 
@@ -142,9 +137,10 @@ bool RequestBuilder::append_with_times(const DueRecord& record, ByteView decoded
   const Envelope& envelope = record.envelope;
   if (options_.add_time) return options_.add_time->append(envelope, record.site(options_.site), decoded, out);
   if (!writes_lines(url)) return false;
-  const std::int64_t unit = unit_of_url(url);
+  const std::int64_t unit = influx_unit_of_url(url);
   if (has_times_of_earlier_release(options_, envelope))
-    return append_with_influx_times(as_text(decoded), {.added = envelope.origin.timestamp_ns / unit}, out);
+    return append_with_influx_times(as_text(decoded),
+                                    {.added = envelope.origin.timestamp_ns / std::max<std::int64_t>(unit, 1)}, out);
   const InfluxTimes times{line_time(record, record.site(options_.site)), true,
                           needs_nanoseconds(envelope, decoded, url) ? unit_of_lines(envelope, unit) : 1};
   return append_with_influx_times(as_text(decoded), times, out);
@@ -274,7 +270,7 @@ std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> reco
   const bool decodes = may_change && !encoding.empty();
   const Bytes decoded = decodes ? decoded_payload(envelope).value_or(Bytes()) : Bytes();
   if (form == Form::point || is_point(envelope, decoded)) {
-    request.url = without_influx_precision(request.url);
+    request.url = influx_url_for_nanoseconds(request.url);
     std::erase_if(request.headers, [](const Header& header) { return equal_ignoring_case(header.name, kContentType); });
     for (const Delivery& one : points.empty() ? records : records.first(0)) {
       if (options_.points->append(one, decodes ? decoded : one.record->envelope.payload, points)) return std::nullopt;
@@ -285,7 +281,7 @@ std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> reco
     if (Bytes body; may_change && append_with_times(*records.front().record, text, request.url, body))
       request.body = std::move(body);
     if (!text.empty() && needs_nanoseconds(envelope, text, request.url))
-      request.url = without_influx_precision(request.url);
+      request.url = influx_url_for_nanoseconds(request.url);
   }
   if (request.body) encoding.clear();
   if (form == Form::envelope) request.body = http_envelopes(records, options_.site, json);

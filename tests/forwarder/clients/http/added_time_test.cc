@@ -7,6 +7,7 @@
 #include "forwarder/encoding/file_piece.h"
 #include "forwarder/settings/config_table.h"
 #include "spool/record/identity.h"
+#include "spool/record/json_view.h"
 
 namespace holdfast {
 namespace {
@@ -50,6 +51,28 @@ TEST(AddedTime, Wrap_PutsTheMessageBesideTheTime) {
   EXPECT_EQ(with_time(added, R"({"values":{"ts":5}})"), R"({"ts":1790000000123,"values":{"values":{"ts":5}}})");
   EXPECT_EQ(with_time(added, R"({"a":NaN})"), R"({"ts":1790000000123,"values":{"a":NaN}})");
   EXPECT_EQ(with_time(added, R"({"values":{"a":NaN},"ts":5})"), "unchanged");
+}
+
+TEST(AddedTime, Wrap_ConvertsTheTimeOfADatedObjectToMilliseconds) {
+  const AddedTime added("ts", Format::unix_ms, "values");
+  const auto dated = [](const std::string& time) { return R"({"values":{"a":NaN,"ts":1}, "ts":)" + time + '}'; };
+  for (const char* time : {"1772445600", "1772445600.0", "1772445600000000", R"("2026-03-02T11:00:00+01:00")"})
+    EXPECT_EQ(with_time(added, dated(time)), dated("1772445600000"));
+  for (const char* time : {"1772445600123", R"("1772445600123")", "86400000", "null", "NaN"})
+    EXPECT_EQ(with_time(added, dated(time)), "unchanged") << time;
+  EXPECT_EQ(with_time(added, R"([{"ts":1772445600,"values":{}},{"a":1},{"ts":1772445601,"values":{}}])"),
+            R"([{"ts":1772445600000,"values":{}},{"ts":1790000000123,"values":{"a":1}},)"
+            R"({"ts":1772445601000,"values":{}}])");
+
+  Envelope read;
+  read.reading = {
+      .is_marked = true, .has_own_time = true, .own_time_ns = 1'772'445'600'000'000'000, .settings = 1, .shift_ms = 2};
+  for (const char* time : {"1772445600", R"("02.03.2026 11:00")", "1772445600000"}) {
+    Bytes out;
+    const bool has_changed = added.append(read, "north", as_bytes(dated(time)), out);
+    EXPECT_EQ(has_changed, time != "1772445600000"s);
+    EXPECT_EQ(as_text(out), has_changed ? dated("1772445600002") : "");
+  }
 }
 
 TEST(AddedTime, Wrap_DatesEachObjectOfAnArray) {

@@ -471,12 +471,30 @@ TEST(InfluxLines, AddedTimes_AreInNanoseconds_AndOwnTimesKeepTheirValue) {
 TEST(InfluxLines, RelayedRequest_GetsTimes_OnlyAtAWritePathOfInfluxDb) {
   HttpTargetOptions options;
   options.url = "https://h{path}{query}";
-  for (const std::string path : {"/write?db=d", "/api/v2/write?bucket=b", "/api/v3/write_lp?db=d"}) {
+  for (const std::string path : {"/write?db=d", "/api/v2/write?bucket=b"}) {
     EXPECT_EQ(written(options, marked("m a=1", {{std::string(kPathHeader), path + "&precision=s"}})),
               path + " m a=1 1790000000123456789");
   }
   for (const std::string path : {"/write?precision=s", "/api/v1/prom/write?db=d", "/notes?db=d"})
     EXPECT_EQ(written(options, marked("m a=1", {{std::string(kPathHeader), path}})), path + " m a=1");
+}
+
+TEST(InfluxLines, InfluxDb3_IsToldTheUnit_UnlessAllTimesAreTheClients) {
+  HttpTargetOptions options;
+  options.body = HttpBody::influx;
+  options.points = encoder_of("{ tags = {} }");
+  const std::string told = "/api/v3/write_lp?db=d&precision=nanosecond ";
+  for (const std::string query : {"?db=d", "?precision=auto&db=d", "?db=d&precision=second"}) {
+    options.url = "https://h/api/v3/write_lp" + query;
+    EXPECT_EQ(written(options, marked("m a=1 5")), "/api/v3/write_lp" + query + " m a=1 5\n");
+    EXPECT_EQ(written(options, marked("m a=1")), told + "m a=1 1790000000123456789\n");
+    EXPECT_TRUE(written(options, marked("21.5")).starts_with(told));
+  }
+  options.url = "https://h/api/v3/write_lp?db=d";
+  EXPECT_EQ(written(options, marked("m a=1\nm a=2 1700000000\nm a=3 1700000000001\nm a=4 1700000000000000004\n")),
+            told +
+                "m a=1 1790000000123456789\nm a=2 1700000000000000000\nm a=3 1700000000001000000\n"
+                "m a=4 1700000000000000004\n");
 }
 
 TEST(JsonPoints, ShareRequestsInNanoseconds_ApartFromLinesAndRejectedRecords) {
