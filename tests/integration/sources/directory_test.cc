@@ -206,6 +206,25 @@ TEST(DropDirectory, LargeFile_IsNotBegunWhileItIsOpen) {
   EXPECT_TRUE(file_text(scene.out / "test/video") == start + "end");
 }
 
+TEST(DropDirectory, StalledUpload_ArrivesOnceAndWhole_AfterAReloadHasChangedItsSource) {
+  DropScene scene("quiet = \"100ms\"");
+  write_old_file(scene.drop.path(), "first", "x");
+  scene.box.start();
+  ASSERT_TRUE(scene.delivers(1)) << scene.box.log();
+  std::ofstream writer(scene.drop / "a.jpg");
+  writer << "first half" << std::flush;
+  const auto waits = [&] { return has(scene.box.command({"status"}).out, "a.jpg waits") || scene.taken() > 1; };
+  ASSERT_TRUE(eventually(waits, kPatience));
+  scene.reload("quiet = \"100ms\"\nexpect_every = \"1h\"");
+  write_old_file(scene.drop.path(), "second", "x");
+  ASSERT_TRUE(scene.delivers(2)) << scene.box.log();
+  writer << ", second half";
+  writer.close();
+  ASSERT_TRUE(scene.delivers(3)) << scene.box.log();
+  EXPECT_EQ(file_text(scene.out / "test/a.jpg"), "first half, second half");
+  EXPECT_EQ(scene.taken(), 3U);
+}
+
 TEST(DropDirectory, Kills_LoseAndRepeatNothing) {
   const char* given = std::getenv("HOLDFAST_KILLS");
   const std::size_t kills = given == nullptr ? 4 : std::stoul(given), per_kill = 40;

@@ -69,6 +69,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
       in.complain("keep_files", "cannot be used with `follow`, which keeps its files anyway; remove one of the keys");
     read_pieces_above(in);
     read_keep_free(in);
+    if (!options_.follows) writers_ = WriterWatch::of(options_.directory);
     if (options_.csv && !options_.csv->time.columns.empty())
       traits.time = SourceTime::of_columns(options_.csv->time.columns, options_.csv->time.syntax);
     if (options_.csv && in.has("time"))
@@ -132,7 +133,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
 
   std::unique_ptr<Source> create(const SourceConfig& /*source*/, SpoolGate& gate) const override {
     if (options_.follows) return std::make_unique<FollowSource>(options());
-    return std::make_unique<DirectorySource>(options(), gate);
+    return std::make_unique<DirectorySource>(options(), gate, writers_);
   }
 
   Result<SourceBacklog> count_waiting(const std::string& /*site*/, const std::stop_token& stop) const override {
@@ -306,6 +307,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
   }
 
   DirectoryOptions options_;
+  std::shared_ptr<WriterWatch> writers_;  // held here, because a reload ends a source before it creates the next
   bool ignores_pieces_above_ = false, states_loggers_ = false;
 };
 

@@ -31,13 +31,14 @@ std::unique_ptr<PieceSender> make_piece_sender(const DirectoryOptions& options, 
 
 }  // namespace
 
-DirectorySource::DirectorySource(const DirectoryOptions& options, SpoolGate& gate)
+DirectorySource::DirectorySource(const DirectoryOptions& options, SpoolGate& gate, std::shared_ptr<WriterWatch> writers)
     : DirectorySource(
           options, [directory = options.directory] { return open_posix_file_system(directory); },
           UnstoredClaims(options.state_dir, options.id_or_name()), system_clock(), make_piece_sender(options, gate),
           KeptFiles::open(options, {options.state_dir, options.id_or_name()}, system_clock()),
           WatchedClaims({options.state_dir, options.id_or_name() + kWatchedClaimsSuffix, kWatchedClaimsKind},
-                        system_boot_id())) {
+                        system_boot_id()),
+          std::move(writers)) {
   const std::string& id = options.id_or_name();
   subjects_ = ClaimSubjects({options.state_dir, id + kClaimSubjectsSuffix, kClaimSubjectsKind}, options.subject,
                             options.has_default_subject ? kDefaultSubjectPrefix + id : options.subject);
@@ -46,14 +47,16 @@ DirectorySource::DirectorySource(const DirectoryOptions& options, SpoolGate& gat
 
 DirectorySource::DirectorySource(DirectoryOptions options, Open open, UnstoredClaims unstored, const Clock& clock,
                                  std::unique_ptr<PieceSender> pieces, std::unique_ptr<KeptFiles> kept,
-                                 WatchedClaims watched)
+                                 WatchedClaims watched, std::shared_ptr<WriterWatch> writers)
     : options_(std::move(options)),
       open_(std::move(open)),
       clock_(clock),
       kept_(std::move(kept)),
+      writers_(writers ? std::move(writers) : std::make_shared<WriterWatch>(options_.directory, clock)),
       unstored_(std::move(unstored)),
       watched_(std::move(watched)),
       pieces_(std::move(pieces)) {
+  writers_->configure(options_);
   if (const auto opened = open_(); !opened) scan_error_ = hold_text(opened.error());
   publish_status();
 }
@@ -183,7 +186,7 @@ void DirectorySource::maintain() {
     scan_error_ = scanned ? "" : hold_text(scanned.error());
     is_scan_refused_ = !scanned && scanned.error().kind == ErrorKind::invalid;
     if (!scanned) {
-      if (scanned.error().kind == ErrorKind::not_found) writers_.note_absent();
+      if (scanned.error().kind == ErrorKind::not_found) writers_->note_absent();
       scanner_.reset();
       close_claims();
       found_claims_ = false;
@@ -211,7 +214,7 @@ Result<void> DirectorySource::scan() {
     const auto root = times_of(*scanned_).root_identity();
     if (!root) return root.error();
     if (*root != claims_root_) close_claims();  // another disk is mounted there now
-    writers_.begin_scan(*scanned_, *root);
+    writers_->begin_scan(*scanned_, *root);
     unstored_.look_for_lost(*scanned_);
     if (pieces_) {
       absent_transfer_alert_ = end_kept_transfers(*scanned_, kept_.get(), *pieces_, options_);
@@ -238,7 +241,7 @@ Result<bool> DirectorySource::look_for_claims(const RootIdentity& root) {
 
 Result<std::unique_ptr<FileStore>> DirectorySource::open_store(std::unique_ptr<FileSystem> fs) {
   if (!options_.keeps_files) {
-    auto store = ClaimStore::open(std::move(fs), [this](const std::string& path) { writers_.watch(path); });
+    auto store = ClaimStore::open(std::move(fs), [this](const std::string& path) { writers_->watch(path); });
     if (!store) return store.error();
     return std::unique_ptr<FileStore>(*std::move(store));
   }
@@ -263,7 +266,7 @@ Result<void> DirectorySource::open_claims() {
   }
   auto store = open_store(*std::move(opened));
   if (!store) return store.error();
-  claims_ = std::make_unique<ClaimTracker>(*std::move(store), unstored_, subjects_, writers_, watched_, days_,
+  claims_ = std::make_unique<ClaimTracker>(*std::move(store), unstored_, subjects_, *writers_, watched_, days_,
                                            pieces_.get(), options_, clock_, next_receipt_);
   claims_root_ = *root;
   found_claims_ = false;

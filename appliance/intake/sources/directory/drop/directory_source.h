@@ -20,12 +20,12 @@ namespace holdfast {
 class DirectorySource final : public PolledSource {
  public:
   // `gate` outlives it.
-  DirectorySource(const DirectoryOptions& options, SpoolGate& gate);
+  DirectorySource(const DirectoryOptions& options, SpoolGate& gate, std::shared_ptr<WriterWatch> writers = nullptr);
   // `open` opens the drop directory, and its result must offer FileTimes. `clock` outlives it.
-  // `pieces` is needed with `pieces_above`, and `kept` with `keep_files`.
+  // `pieces` is needed with `pieces_above`, and `kept` with `keep_files`. Without `writers`, it has its own.
   DirectorySource(DirectoryOptions options, Open open, UnstoredClaims unstored, const Clock& clock,
                   std::unique_ptr<PieceSender> pieces = nullptr, std::unique_ptr<KeptFiles> kept = nullptr,
-                  WatchedClaims watched = {});
+                  WatchedClaims watched = {}, std::shared_ptr<WriterWatch> writers = nullptr);
 
   Result<std::vector<Incoming>> pull(std::size_t max, Nanoseconds wait) override;
   Result<void> acknowledge(std::span<const Incoming> committed) override;
@@ -57,8 +57,8 @@ class DirectorySource final : public PolledSource {
 
   // Only for the thread that pulls.
   const std::unique_ptr<KeptFiles> kept_;
-  WriterWatch writers_{options_, clock_};
-  DropScanner scanner_{options_, clock_, kept_.get(), &writers_};
+  const std::shared_ptr<WriterWatch> writers_;
+  DropScanner scanner_{options_, clock_, kept_.get(), writers_.get()};
   std::unique_ptr<FileSystem> scanned_;  // during a scan
   UnstoredClaims unstored_;
   ClaimSubjects subjects_{options_.subject};

@@ -31,10 +31,27 @@ bool is_card(FileSystem& fs) {
 
 }  // namespace
 
+std::shared_ptr<WriterWatch> WriterWatch::of(const std::string& directory) {
+  static std::mutex mutex;
+  static std::map<std::string, std::weak_ptr<WriterWatch>> watches;
+  const std::lock_guard lock(mutex);
+  std::erase_if(watches, [](const auto& entry) { return entry.second.expired(); });
+  std::shared_ptr<WriterWatch> watch = watches[directory].lock();
+  if (!watch) watches[directory] = watch = std::make_shared<WriterWatch>(directory, system_clock());
+  return watch;
+}
+
 WriterWatch::~WriterWatch() {
   if (!thread_.joinable()) return;
   (void)::eventfd_write(stop_.get(), 1);
   thread_.join();
+}
+
+void WriterWatch::configure(const DirectoryOptions& options) {
+  const std::lock_guard lock(mutex_);
+  exclude_ = options.exclude;
+  is_ready_when_renamed_ = options.ready == Ready::renamed;
+  for (auto& [key, usage] : usages_) usage.has_closed = true;  // the new source knows no earlier size
 }
 
 void WriterWatch::begin_scan(FileSystem& fs, const RootIdentity& root) {
@@ -62,7 +79,7 @@ int WriterWatch::add_watch(const std::string& directory) {
   }
   // Without IN_EXCL_UNLINK, the writer of a replaced file would count for its successor.
   const int watch = ::inotify_add_watch(
-      events_.get(), (options_.directory + '/' + directory).c_str(),
+      events_.get(), (directory_ + '/' + directory).c_str(),
       IN_CREATE | IN_DELETE | IN_MOVE | IN_OPEN | IN_MODIFY | IN_CLOSE | IN_EXCL_UNLINK | IN_ONLYDIR | IN_DONT_FOLLOW);
   if (watch < 0) return -1;
   if (!thread_.joinable()) thread_ = std::thread([this] { run(); });
@@ -119,7 +136,7 @@ void WriterWatch::note_event(const inotify_event& event, std::string_view name) 
   } else if ((event.mask & (IN_CREATE | IN_DELETE)) != 0) {
     const std::string path = (parent->second.empty() ? "" : parent->second + '/') + std::string(name);
     watches_.erase(path);
-    if ((event.mask & IN_CREATE) != 0 && enters_directory(path, options_.exclude)) (void)add_watch(path);
+    if ((event.mask & IN_CREATE) != 0 && enters_directory(path, exclude_)) (void)add_watch(path);
   }
 }
 
@@ -141,7 +158,7 @@ void WriterWatch::note_file_event(const inotify_event& event, std::string_view n
     if (move_ && move_->cookie == event.cookie) {
       usage = move_->usage;
       const bool is_claim = directories_.at(event.wd).starts_with(kClaimsDirectory);
-      if (!is_claim) usage.is_finished = move_->was_temporary || options_.ready == Ready::renamed;
+      if (!is_claim) usage.is_finished = move_->was_temporary || is_ready_when_renamed_;
     }
   }
   if ((event.mask & (IN_DELETE | IN_MOVED_FROM)) != 0 || (usage.opens == 0 && !usage.is_counted && !usage.is_written))
@@ -192,7 +209,7 @@ Writer WriterWatch::writer_of(const std::string& path, const PathStamp& earlier,
 void WriterWatch::note_open(Key key, const std::string& path) {
   OpenFile& file = open_.try_emplace(key, OpenFile{path, clock_.monotonic()}).first->second;
   if (file.watch >= 0) return;
-  const int watch = ::inotify_add_watch(closes_.get(), (options_.directory + '/' + path).c_str(),
+  const int watch = ::inotify_add_watch(closes_.get(), (directory_ + '/' + path).c_str(),
                                         IN_CLOSE_WRITE | IN_MOVE_SELF | IN_ATTRIB | IN_ONESHOT | IN_DONT_FOLLOW);
   read_events();  // an overflow before the watch may have hidden the close
   if (const auto found = open_.find(key); found != open_.end()) found->second.watch = watch;

@@ -3,7 +3,7 @@
 //
 // inotify does not say why a file is opened, merges equal events that follow each other, and knows nothing from before
 // the watch. So a file counts as open only on evidence that a close will end: it was created or written while an open
-// was outstanding, or it grew by a write. Nothing survives a restart.
+// was outstanding, or it grew by a write. It outlasts a reload, but not the process.
 //
 // Paths are relative to the drop directory. Threads: one caller. A thread of its own reads the events, so that a new
 // subdirectory is watched at once.
@@ -12,11 +12,14 @@
 #include <sys/inotify.h>
 
 #include <map>
+#include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
 #include <thread>
 #include <unordered_map>
+#include <utility>
+#include <vector>
 
 #include "appliance/base/alert.h"
 #include "appliance/intake/sources/directory/files/directory_options.h"
@@ -33,14 +36,19 @@ enum class Writer : std::uint8_t {
 
 class WriterWatch {
  public:
-  // Both outlive it.
-  WriterWatch(const DirectoryOptions& options, const Clock& clock) : options_(options), clock_(clock) {}
+  // The same watch for as long as anyone holds it, so that the configuration after a reload shares it with the one
+  // before. No I/O; any thread.
+  static std::shared_ptr<WriterWatch> of(const std::string& directory);
+  // `clock` outlives it.
+  WriterWatch(std::string directory, const Clock& clock) : directory_(std::move(directory)), clock_(clock) {}
   WriterWatch(const WriterWatch&) = delete;
   WriterWatch& operator=(const WriterWatch&) = delete;
   WriterWatch(WriterWatch&&) = delete;
   WriterWatch& operator=(WriterWatch&&) = delete;
   ~WriterWatch();
 
+  // For each source that begins to use it.
+  void configure(const DirectoryOptions& options);
   // The files that the first scan finds on a disk that has just been mounted have no writer.
   void begin_scan(FileSystem& fs, const RootIdentity& root);
   void note_absent() { has_looked_ = true; }
@@ -86,7 +94,7 @@ class WriterWatch {
   void note_open(Key key, const std::string& path);
   void forget_all();
 
-  const DirectoryOptions& options_;
+  const std::string directory_;
   const Clock& clock_;
   std::optional<RootIdentity> root_;
   bool has_looked_ = false, is_new_disk_ = false;
@@ -95,7 +103,8 @@ class WriterWatch {
   std::thread thread_;
 
   std::mutex mutex_;
-  bool is_local_ = false;
+  std::vector<std::string> exclude_;
+  bool is_local_ = false, is_ready_when_renamed_ = false;
   std::unordered_map<std::string, int> watches_;
   std::unordered_map<int, std::string> directories_;
   std::unordered_map<Key, Usage> usages_;

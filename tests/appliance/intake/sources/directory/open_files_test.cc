@@ -296,7 +296,7 @@ TEST_F(OpenFiles, OverflowOfEvents_KeepsAnOpenFile_AndMissesNoClose) {
     WallTime wall() const override { return {}; }
     mutable std::function<void()> flood;
   } flooding;
-  WriterWatch watch(options, flooding);
+  WriterWatch watch(options.directory, flooding);
   const auto fs = open_posix_file_system(directory.path());
   watch.begin_scan(**fs, {});
   watch.watch("");
