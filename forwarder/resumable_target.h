@@ -27,6 +27,9 @@ class TransferControl {
   virtual bool should_pause() = 0;
   // Before a record is reported as `retry` only because its transfer pauses. The attempt then costs it nothing.
   virtual void note_paused(std::size_t place) = 0;
+  // Makes the outcomes that were reported so far durable, unless the disk is full. Call it before the receiver may
+  // forget a record's parts, or a crash would cost the whole record again.
+  virtual void sync_outcomes() = 0;
 };
 
 class ResumableTarget : public Target {

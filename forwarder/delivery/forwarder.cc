@@ -517,6 +517,11 @@ bool Forwarder::should_pause() {
   return held_ || finishing_ || !spool_result_.ok() || batch_.should_pause(now);
 }
 
+void Forwarder::sync_outcomes() {
+  if (spool_result_.ok()) spool_result_ = settle();
+  if (spool_result_.ok()) spool_result_ = unless_full(spool_.sync_settlements());
+}
+
 // What was reported is settled before anything is read, or it would be read again.
 Result<void> Forwarder::catch_up() {
   HOLDFAST_TRY(settle());

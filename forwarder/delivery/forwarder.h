@@ -132,6 +132,7 @@ class Forwarder : private TransferControl {
   }
   bool should_pause() override;
   void note_paused(std::size_t place) override { batch_.note_paused(place); }
+  void sync_outcomes() override;
   Result<void> catch_up();
   void note_sent(std::size_t first_place);
   Result<void> note_stall();

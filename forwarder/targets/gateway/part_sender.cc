@@ -63,6 +63,7 @@ Result<bool> PartSender::send_next() {
   if (!farewells_.empty()) {
     const Farewell farewell = std::move(farewells_.front());
     farewells_.pop_front();
+    if (control_ != nullptr && farewell.needs_sync) control_->sync_outcomes();
     HOLDFAST_TRY(send({.place = std::nullopt, .ended = farewell.ended}, farewell.message));
     return true;
   }
@@ -242,8 +243,10 @@ void PartSender::take_answer(std::size_t place, const Request& request, Transfer
     if (is_accepted(answer.outcome)) {
       open_.erase(transfer.record->sequence);
       const std::size_t caches = transfer.caches.size();
-      farewells_.insert(farewells_.end(), caches == 1 ? 1 : kFarewellsPerCache * caches,
-                        Farewell{split.seal_offer(channel_, true)});
+      farewells_
+          .insert(farewells_.end(), caches == 1 ? 1 : kFarewellsPerCache * caches,
+                  Farewell{split.seal_offer(channel_, true)})
+          ->needs_sync = true;
     } else if (total_size(answer.missing) < split.offer().size) {
       note_progress(transfer, split, answer.transfer, answer.missing);
     }

@@ -94,6 +94,7 @@ class PartSender {
   struct Farewell {
     Bytes message;
     std::optional<Sequence> ended{};  // if the record has not ended in this call
+    bool needs_sync = false;          // the first for a delivery that the spool may not have written yet
   };
 
   Result<bool> advance(std::size_t place, Transfer& transfer);

@@ -144,6 +144,19 @@ TEST(LargeRecordsOnABudget, RecordLargerThanTheBudget_MovesInSeveralPeriods_AndL
   EXPECT_LT(scene.link.bytes(), photo.size() * 105 / 100);
 }
 
+TEST(LargeRecordsOnABudget, KillAfterADelivery_DoesNotUploadThatRecordAgain) {
+  CameraScene scene({.transport = Transport::http, .device_keys = on_budget("100MB/day")});
+  scene.start();
+  const std::string photo = random_photo(2'000'000);
+  scene.camera.post(kPhoto, photo);
+  expect_photo(scene, photo);
+  ASSERT_TRUE(eventually([&] { return scene.cached_records() == 0; }, kPatience, 1ms));
+  scene.camera.box.kill9();
+  scene.camera.start();
+  ASSERT_TRUE(scene.camera.drains());
+  EXPECT_LT(scene.link.bytes(), photo.size() + (2 * kNoUpload));
+}
+
 TEST(LargeRecordsOnABudget, ReadingsForASlowTarget_LeaveTheOneConnectionToAPhotoInTurn) {
   CameraScene scene({.transport = Transport::http, .device_keys = on_budget("100MB/day")});
   scene.endpoint.delay = 4s;
