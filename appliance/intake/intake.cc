@@ -283,6 +283,10 @@ Result<void> Intake::skip_own_output(Nanoseconds now) {
     if (auto remembered = spool().remember_places(own); !remembered && remembered.error().kind == ErrorKind::io)
       return remembered;
   }
+  // A refusal would only hold up another site that has returned the message, and with it that site's own records.
+  const bool are_from_other_sites = std::ranges::all_of(own, [this](const Arrival* one) {
+    return rules_.own_output->claim(one->envelope).value_or(OwnOutput::Claim()).later_sites > 0;
+  });
   std::vector<Incoming> skipped, incoming;
   std::vector<Arrival> arrivals;
   for (std::size_t i = 0; i < arrivals_.size(); ++i) {
@@ -301,7 +305,7 @@ Result<void> Intake::skip_own_output(Nanoseconds now) {
   // A producer that waits may be the target itself, which would delete the only copy after an acknowledgement. The
   // verdict tells the source that this refusal is final.
   for (Incoming& one : skipped) one.verdict.kind = VerdictKind::duplicate;
-  if (!source_.decline(skipped, "the message is holdfast's own output")) (void)source_.acknowledge(skipped);
+  if (are_from_other_sites || !source_.decline(skipped, "the message is holdfast's own output")) (void)source_.acknowledge(skipped);
   count_hand();
   return {};
 }

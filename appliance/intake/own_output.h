@@ -21,7 +21,8 @@ class OwnOutput {
     std::uint64_t stream_sequence = 0;
     Sequence spool_sequence = 0;
     std::int64_t accepted_wall_ns = 0;
-    std::size_t passes = 0;  // how often it has left an appliance with one of this device's names
+    std::size_t passes = 0;       // how often it has left an appliance with one of this device's names
+    std::size_t later_sites = 0;  // other appliances that have stored and forwarded it since
   };
 
   virtual ~OwnOutput() = default;

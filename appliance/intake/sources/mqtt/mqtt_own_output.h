@@ -2,6 +2,7 @@
 // same broker, a bridge, or a gateway. `check` refuses the loops that the configuration shows.
 //
 // A message is skipped only if it repeats the Idempotency-Key and payload of a recent record, and would go round again.
+// Each site that forwards it puts "Holdfast-Header-" before the names of the earlier keys, so those count too.
 // MQTT 3.1.1 carries no key, and without one an echo cannot be told from a sensor that repeats a value.
 //
 // Threads: any.
@@ -43,7 +44,8 @@ class MqttOwnOutput final : public OwnOutput {
   using Bucket = std::array<Entry, 4>;  // newest first
 
   // These need mutex_.
-  Entry find(std::string_view key) const;
+  Entry find(const Claim& claim) const;
+  std::optional<Claim> latest_known(const Envelope& message) const;
   std::uint16_t subject_index(const std::string& subject);
 
   mutable std::mutex mutex_;
