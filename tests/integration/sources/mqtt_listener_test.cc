@@ -188,5 +188,71 @@ TEST(MqttListener, FiveHundredConnections_FitIn64MiB_AndWakeNoThreadWhileIdle) {
   EXPECT_TRUE(stays([&] { return wakeups() <= first + 3; }, 1500ms));
 }
 
+std::string mqtt_target(int port, const std::string& more = "") {
+  return fmt::format("[[target]]\nname = 'out'\ntype = 'mqtt'\nurl = 'mqtt://127.0.0.1:{}'\n{}\n", port, more);
+}
+
+std::uint64_t source_count(Appliance& box, const char* field) {
+  return box.status()["sources"].list().at(0)[field].count();
+}
+
+TEST(MqttSites, RingOfABrokerAndListeners_StoresEachMessageOnceAtEachSite) {
+  const Mosquitto broker;
+  const int south_port = free_port(), west_port = free_port();
+  const std::string subscriber =
+      fmt::format("[[source]]\nname = 'own'\ntype = 'mqtt'\nurl = '{}'\ntopics = ['door/#']\n", broker.url());
+  Appliance north(holdfast_binary(), {.tables = subscriber + mqtt_target(south_port), .site = "north"});
+  Appliance south(holdfast_binary(), {.tables = mqtt_listener(south_port) + mqtt_target(west_port), .site = "south"});
+  Appliance west(holdfast_binary(), {.tables = mqtt_listener(west_port) + mqtt_target(broker.port()), .site = "west"});
+  for (Appliance* site : {&west, &south, &north}) site->start();
+  ASSERT_TRUE(eventually([&] { return north.status()["sources"].list().at(0)["state"].text() == "flowing"; }));
+  for (const int port : {broker.port(), south_port}) {
+    ASSERT_EQ(mosquitto_pub(port, {"-q", "1", "-t", "door/hall 1", "-l"}, "ON\nON\n"), 0);
+    ASSERT_EQ(mosquitto_pub(port, {"-V", "5", "-q", "1", "-t", "door/hall 1", "-m", "ON", "-D", "publish",
+                                   "user-property", "Idempotency-Key", fmt::format("{}% ", port)}),
+              0);
+  }
+  ASSERT_TRUE(eventually([&] { return source_count(north, "own_output") + source_count(south, "own_output") == 6; }));
+  for (Appliance* site : {&north, &south, &west}) {
+    EXPECT_TRUE(delivered(*site, 6));
+    EXPECT_EQ(site->status()["accounting"]["taken"].count(), 6U);
+  }
+  EXPECT_TRUE(needs_attention(north, "source_loop") && needs_attention(south, "source_loop"));
+}
+
+TEST(MqttListener, BridgesBacklog_KeepsTheTimesOfTheAbsence_AndOtherMessagesGetTheirReceipt) {
+  const Mosquitto hub;
+  const MosquittoSub received(hub.port(), {"-q", "1", "-t", "#"}, "%p");
+  const int port = free_port();
+  Appliance box(holdfast_binary(), {mqtt_listener(port, "waited_time = ['ts']") +
+                                    mqtt_target(hub.port(), "add_time = { field = 'at', format = 'unix_ms' }")});
+  box.start();
+  const Mosquitto bridge({.extra = fmt::format("log_type all\nconnection holdfast\naddress 127.0.0.1:{}\n"
+                                               "restart_timeout 1\ntopic # out 1\n",
+                                               port)});
+  ASSERT_TRUE(eventually([&] { return source_count(box, "bridge_notices") > 0; }));
+  const auto publish = [&](const std::string& topic, std::chrono::milliseconds clock_error, bool retains = false) {
+    const auto time = (std::chrono::system_clock::now().time_since_epoch() + clock_error) / 1ms;
+    std::vector<std::string> arguments{"-q", "1", "-t", topic, "-m", fmt::format(R"({{"ts":{}}})", time)};
+    if (retains) arguments.emplace_back("-r");
+    EXPECT_EQ(mosquitto_pub(bridge.port(), arguments), 0);
+    return fmt::format(R"({{"at":{0},"ts":{0}}})", time);
+  };
+  const auto copies = [&](const std::string& message) { return std::ranges::count(received.messages(), message); };
+  const std::string retained = publish("state", -1h, true);
+  received.wait_for(1);
+  EXPECT_EQ(copies(retained), 0);
+  ASSERT_TRUE(delivered(box, 1));
+  ASSERT_EQ(box.terminate(), 0);
+  const std::string slow_clock = publish("slow", -1h), queued = publish("door", 0ms);
+  ASSERT_TRUE(eventually([&] { return all_matches(bridge.log(), "Connecting bridge .step 1").size() > 1; }));
+  box.start();
+  EXPECT_TRUE(eventually([&] { return copies(queued) == 1 && copies(retained) > 0; })) << box.log();
+  const std::string live = publish("door", -500ms);
+  const auto has_time = [&](const std::string& message) { return message.ends_with(live.substr(live.find(','))); };
+  ASSERT_TRUE(eventually([&] { return std::ranges::any_of(received.messages(), has_time); }));
+  EXPECT_EQ(copies(slow_clock) + copies(live), 0);
+}
+
 }  // namespace
 }  // namespace holdfast

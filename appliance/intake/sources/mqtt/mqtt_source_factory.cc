@@ -7,6 +7,7 @@
 #include "appliance/intake/listener/listener_config.h"
 #include "appliance/intake/sources/mqtt/common/mqtt_sending.h"
 #include "appliance/intake/sources/mqtt/common/qos0_losses.h"
+#include "appliance/intake/sources/mqtt/common/waited_times.h"
 #include "appliance/intake/sources/mqtt/listener/listener_factory.h"
 #include "appliance/intake/sources/mqtt/listener/listener_options.h"
 #include "appliance/intake/sources/mqtt/mqtt_own_output.h"
@@ -27,10 +28,6 @@ std::vector<std::string> subjects_of_filters(const std::vector<std::string>& fil
   return subjects;
 }
 
-const char* waited_field_rule(std::string_view name) {
-  return parse_field_path(name).ok() ? nullptr : R"(must be the names of JSON fields, like "time" or "meta.ts")";
-}
-
 class SubscriberFactory final : public StatefulSourceFactory {
  public:
   SubscriberFactory(ConfigTable& in, SourceTraits& traits) {
@@ -38,7 +35,7 @@ class SubscriberFactory final : public StatefulSourceFactory {
     options_.is_default_id = !in.has("client_id");
     read_mqtt_client(in, "", traits.name, options_.client);
     read_filters(in);
-    read_waited_time(in);
+    options_.waited_time = read_waited_time(in);
     traits.subjects = subjects_of_filters(options_.filters);
     if (std::ranges::count(traits.subjects, ">") > 0) traits.subjects.clear();
     const MqttClientOptions& client = options_.client;
@@ -115,14 +112,6 @@ class SubscriberFactory final : public StatefulSourceFactory {
         if (options_.client.protocol != MqttVersion::v5)
           in.warn("topics", overlap + R"( that matches both twice; narrow one, or use protocol = "5")");
       }
-    }
-  }
-
-  void read_waited_time(ConfigTable& in) {
-    ConfigTable::Texts names;
-    in.texts("waited_time", names, waited_field_rule, nullptr);
-    for (const std::string& name : names) {
-      if (auto path = parse_field_path(name)) options_.waited_time.push_back(*std::move(path));
     }
   }
 

@@ -27,8 +27,11 @@ constexpr Nanoseconds kListenerResendAfter = std::chrono::minutes(5);
 
 // A bridge sends its replays without a pause. After one, an equal retained message is a new reading.
 constexpr Nanoseconds kListenerReplayPause = std::chrono::seconds(2);
-// Mosquitto queues one when it begins to connect, and another after the CONNACK.
+// Mosquitto queues one when it begins to connect, and another after the CONNACK. Those of failed attempts are part of
+// its backlog.
 constexpr std::uint8_t kListenerBridgeReplays = 2;
+// Subscriptions, and messages that a bridge drops, use up packet ids too.
+constexpr std::uint16_t kListenerLongestIdStep = 1024;
 
 constexpr std::uint8_t kListenerConnectByte = 0x10, kListenerPublishType = 3;
 
@@ -95,6 +98,8 @@ ListenerContext::ListenerContext(MqttListenerOptions options_in, SourceStateFile
       sessions(std::move(sessions_file), now_in),
       recent({options.name, options.id_or_name(), options.state_dir}, spool_gate) {
   losses.note(Qos0Loss::last_stop, sessions.dropped_by_last_stop(), now);
+  if (options.time != nullptr || !options.waited_time.empty())
+    absences.emplace(options.state_dir, options.id_or_name());
 }
 
 bool ListenerContext::begins_plain(std::uint8_t byte) const {
@@ -109,7 +114,13 @@ Nanoseconds ListenerContext::next_due() const {
   return std::min(sessions.next_save(), wills.next_due());
 }
 
+void ListenerContext::save() {
+  sessions.save(now);
+  if (absences) absences->save(false);
+}
+
 void ListenerContext::save_at_stop() {
+  if (absences) absences->save(true);
   sessions.save_at_stop(now);
   recent.save_at_stop();
 }
@@ -161,6 +172,7 @@ ListenerClient::Step ListenerClient::handle_packet(MqttPacket& packet) {
   } else if (const auto* ack = std::get_if<MqttAck>(&packet); ack != nullptr && ack->type == MqttAckType::pubrel) {
     return release(*ack);
   } else if (std::holds_alternative<MqttPingreq>(packet)) {
+    if (has_paused()) note_caught_up();
     append_mqtt(output(), version_, MqttPingresp{});
   } else if (const auto* subscribe = std::get_if<MqttSubscribe>(&packet)) {
     if (notice_id_ == 0) notice_id_ = subscribe->packet_id;
@@ -206,6 +218,8 @@ ListenerClient::Step ListenerClient::connect(const MqttConnect& request) {
   client_ = RecentMessages::client_of(token_name(), client_id_);
   if (!client_id_.empty()) context_.recent.begin_connection(client_, id_);
   is_bridge_ = request.bridge;
+  if (context_.absences) absent_since_ = context_.absences->since(client_);
+  if (const WallTime now = system_clock().wall(); now.trusted) returned_at_ = now.since_1970;
   active_at_ = context_.now;
   context_.wills.cancel(session_key_);
   if (request.will) remember_will(*request.will);
@@ -293,6 +307,7 @@ ListenerClient::Step ListenerClient::publish(MqttPublish& packet) {
     if (!step.must_wait) ++context_.bridge_notices;
     return step;
   }
+  const bool was_queued = note_packet_id(packet.packet_id);
   const RecentMessages::Message seen = describe(packet);
   if (const auto match = context_.recent.find(seen)) return skip_known(packet, seen, *match);
   const ListenerSessions::MessageId id{session_, packet.packet_id};
@@ -306,6 +321,7 @@ ListenerClient::Step ListenerClient::publish(MqttPublish& packet) {
       std::erase_if(packet.properties.user, [](const Header& one) { return one.name == kListenerReportProperty; }) > 0;
   Receipt receipt{packet.qos, packet.packet_id};
   Incoming message = incoming_of(std::move(packet), context_.options.name, token_name(), context_.origins, client_id_);
+  if (was_queued) mark_as_queued(seen, message);
   // Also if it is declined, because a reused packet id ends its client's run.
   context_.recent.remember(seen, message.envelope.origin);
   const RecentMessages::Serial serial = RecentMessages::serial_of(message.envelope.origin);
@@ -322,18 +338,45 @@ ListenerClient::Step ListenerClient::publish(MqttPublish& packet) {
           .wish = wants_report ? ListenerWish::report : ListenerWish::none};
 }
 
+bool ListenerClient::has_paused() const {
+  return unacknowledged_ == 0 && context_.now - active_at_ >= kListenerReplayPause;
+}
+
 // A bridge sends its backlog first, with ids before that of its notice (Q5).
 RecentMessages::Message ListenerClient::describe(const MqttPublish& packet) {
   if (client_id_.empty()) return {};
-  const bool has_paused = unacknowledged_ == 0 && context_.now - active_at_ >= kListenerReplayPause;
   const bool is_new = notice_id_ != 0 && packet.qos > 0 && static_cast<std::int16_t>(packet.packet_id - notice_id_) > 0;
-  if (has_paused || (is_new && !packet.retain)) awaits_replays_ = false;
+  if (has_paused() || (is_new && !packet.retain)) awaits_replays_ = false;
   has_passed_backlog_ = has_passed_backlog_ || is_new;
   active_at_ = context_.now;
   RecentMessages::Message seen = RecentMessages::describe(packet, client_, id_, is_bridge_ && packet.retain);
   seen.awaits_release = packet.qos == 2;
   seen.most_replays = awaits_replays_ && (has_passed_backlog_ || packet.qos == 0) ? kListenerBridgeReplays : 0;
   return seen;
+}
+
+// T5. A bridge numbers each message when it queues it, so those of its backlog do not continue the id of its notice.
+bool ListenerClient::note_packet_id(std::uint16_t id) {
+  if (!is_bridge_ || id == 0 || notice_id_ == 0 || !context_.absences) return false;
+  context_.absences->note_message();
+  if (static_cast<std::uint16_t>(id - (live_id_ != 0 ? live_id_ : notice_id_)) > kListenerLongestIdStep) return true;
+  live_id_ = id;
+  note_caught_up();
+  return false;
+}
+
+void ListenerClient::mark_as_queued(RecentMessages::Message seen, Incoming& message) {
+  // Each failed attempt to connect queues the retained messages again.
+  seen.most_replays = UINT8_MAX;
+  const auto match = context_.recent.find(seen);
+  message.is_replay = match && match->is_replay;
+  const Nanoseconds since = message.is_replay ? kEarliestTrueTime : absent_since_;
+  const auto time = context_.waited_times.mark(message.envelope, since, system_clock().wall().trusted);
+  if (time && *time > returned_at_) message.envelope.reading = {};
+}
+
+void ListenerClient::note_caught_up() {
+  if (is_bridge_ && context_.absences) context_.absences->note_caught_up(client_, system_clock().wall().since_1970);
 }
 
 ListenerClient::Step ListenerClient::skip_known(const MqttPublish& packet, const RecentMessages::Message& seen,
@@ -477,6 +520,7 @@ void ListenerClient::end_for(Ending cause) {
 
 void ListenerClient::end(std::optional<MqttReason> reason) {
   if (!set_ended() || !is_logged_in()) return;
+  if (context_.inbox.is_stopping() && has_paused()) note_caught_up();
   context_.sessions.close(session_key_, id_, context_.now);
   context_.recent.end_connection(client_, id_);
   if (version_ == MqttVersion::v5) farewell_ = reason;

@@ -23,6 +23,8 @@
 #include "appliance/intake/sources/mqtt/common/qos0_losses.h"
 #include "appliance/intake/sources/mqtt/common/qos0_scanner.h"
 #include "appliance/intake/sources/mqtt/common/recent_messages.h"
+#include "appliance/intake/sources/mqtt/common/waited_times.h"
+#include "appliance/intake/sources/mqtt/listener/bridge_absences.h"
 #include "appliance/intake/sources/mqtt/listener/listener_options.h"
 #include "appliance/intake/sources/mqtt/listener/listener_sessions.h"
 #include "appliance/intake/sources/mqtt/listener/listener_wills.h"
@@ -44,7 +46,7 @@ struct ListenerContext final : ListenerProtocol {
   void append_due(std::vector<Incoming>& arrivals) override { wills.append_due(now, arrivals); }
   bool settle_own(const ListenerOutcome& outcome) override { return wills.settle(outcome, now); }
   Nanoseconds next_due() const override;
-  void save() override { sessions.save(now); }
+  void save() override;
   void save_at_stop() override;
   void report(SourceStatus& status) const override;
 
@@ -52,6 +54,8 @@ struct ListenerContext final : ListenerProtocol {
   ListenerSessions sessions;
   ListenerWills wills;
   RecentMessages recent;
+  WaitedTimes waited_times{options.time, options.waited_time};
+  std::optional<BridgeAbsences> absences;  // only with a key for times
   std::atomic<std::uint64_t> subscriptions = 0, bridge_notices = 0, wills_ignored = 0, retained_skipped = 0;
   mutable std::mutex losses_mutex;
   Qos0Losses losses;  // guarded by losses_mutex
@@ -92,7 +96,12 @@ class ListenerClient final : public ListenerPeer {
   void release_will();
   void grant(const MqttSubscribe& request);
   Step publish(MqttPublish& packet);
+  bool has_paused() const;
   RecentMessages::Message describe(const MqttPublish& packet);
+  // Returns whether the message is of a bridge's backlog, and its time may count.
+  bool note_packet_id(std::uint16_t id);
+  void mark_as_queued(RecentMessages::Message seen, Incoming& message);
+  void note_caught_up();
   Step skip_known(const MqttPublish& packet, const RecentMessages::Message& seen, const RecentMessages::Match& match);
   Step refuse_properties(const MqttPublish& packet);
   bool may_publish(const MqttPublish& packet);
@@ -116,7 +125,9 @@ class ListenerClient final : public ListenerPeer {
   std::uint64_t client_ = 0;
   bool is_bridge_ = false, awaits_replays_ = true, has_passed_backlog_ = false;
   std::uint16_t notice_id_ = 0;  // the packet id of a bridge's notice, or else of its first SUBSCRIBE or UNSUBSCRIBE
-  Nanoseconds active_at_{0};     // of the latest message or acknowledgement
+  std::uint16_t live_id_ = 0;    // the newest packet id that it has given out since
+  Nanoseconds absent_since_{0}, returned_at_ = Nanoseconds::max();  // wall times, as of the CONNECT
+  Nanoseconds active_at_{0};                                        // of the latest message or acknowledgement
   Nanoseconds keep_alive_{0}, resend_at_ = Nanoseconds::max();
   std::size_t unacknowledged_ = 0;  // messages above QoS 0 that wait for their outcome
   Qos0Scanner scanner_;

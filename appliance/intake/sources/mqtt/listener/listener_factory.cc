@@ -18,6 +18,7 @@ class ListenerFactory final : public StatefulSourceFactory, public RetriedInput 
     read_listener_keys(in, options_.server, options_.token_file);
     in.flag("keep_wills", options_.keeps_wills);
     in.flag("producers_retry", options_.producers_retry);
+    options_.waited_time = read_waited_time(in);
     const ListenAddress& listen = options_.server.listen;
     traits.origin = MqttListenerOrigin{{false, listen.is_wildcard() ? "127.0.0.1" : listen.host, listen.port}};
     for (const char* key : {"url", "topics"}) {
@@ -41,6 +42,7 @@ class ListenerFactory final : public StatefulSourceFactory, public RetriedInput 
     options.state_dir = context().state_dir;
     options.id = context().id;
     options.on_conflict = source.on_conflict;
+    options.time = source.time;
     return make_mqtt_listener(options, gate);
   }
 

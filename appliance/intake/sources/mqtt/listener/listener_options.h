@@ -2,12 +2,17 @@
 #pragma once
 
 #include <cstddef>
+#include <memory>
 #include <string>
+#include <vector>
 
 #include "appliance/base/http/http_server.h"
 #include "appliance/intake/sources/listener/listener_protocol.h"
+#include "spool/record/field_path.h"
 
 namespace holdfast {
+
+class SourceTime;
 
 inline constexpr const char* kListenerStateKind = "mqtt listener";
 inline constexpr const char* kListenerLargeProperties = "the properties exceed 64 KiB";  // a reason string
@@ -21,7 +26,9 @@ struct MqttListenerOptions {
   OnConflict on_conflict = OnConflict::quarantine;  // only explains verdicts to `holdfast send`
   std::string id{};                                 // as in SourceConfig
   bool keeps_wills = false;
-  bool producers_retry = false;  // clients keep a message that is too large, so it is no missed input
+  bool producers_retry = false;              // clients keep a message that is too large, so it is no missed input
+  std::shared_ptr<const SourceTime> time{};  // as in SourceTraits
+  std::vector<FieldPath> waited_time{};
 
   const std::string& id_or_name() const { return id.empty() ? name : id; }
 };

@@ -16,14 +16,14 @@
 #include "appliance/intake/handshake_watch.h"
 #include "appliance/intake/origin_counter.h"
 #include "appliance/intake/source.h"
-#include "appliance/intake/sources/mqtt/subscriber/broker_absence.h"
+#include "appliance/intake/sources/mqtt/common/broker_absence.h"
+#include "appliance/intake/sources/mqtt/common/queue_probe.h"
+#include "appliance/intake/sources/mqtt/common/waited_times.h"
 #include "appliance/intake/sources/mqtt/subscriber/filter_copies.h"
-#include "appliance/intake/sources/mqtt/subscriber/queue_probe.h"
 #include "appliance/intake/sources/mqtt/subscriber/session_losses.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_health.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_inbox.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_options.h"
-#include "appliance/intake/sources/mqtt/subscriber/waited_times.h"
 #include "forwarder/clients/mqtt/mqtt_connection.h"
 
 namespace holdfast {

@@ -8,10 +8,10 @@
 
 #include "appliance/intake/intake.h"
 #include "appliance/intake/reading_marker.h"
+#include "appliance/intake/sources/mqtt/common/waited_times.h"
 #include "appliance/intake/sources/mqtt/mqtt_own_output.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_health.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_inbox.h"
-#include "appliance/intake/sources/mqtt/subscriber/waited_times.h"
 #include "appliance/intake/state/loss_notice.h"
 #include "appliance/intake/state/source_state.h"
 #include "appliance/service/config/config_file.h"

@@ -1,4 +1,4 @@
-#include "appliance/intake/sources/mqtt/subscriber/queue_probe.h"
+#include "appliance/intake/sources/mqtt/common/queue_probe.h"
 
 #include <gtest/gtest.h>
 

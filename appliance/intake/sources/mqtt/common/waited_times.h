@@ -15,7 +15,11 @@
 
 namespace holdfast {
 
+class ConfigTable;
 class SourceTime;
+
+// The key `waited_time`.
+std::vector<FieldPath> read_waited_time(ConfigTable& in);
 
 class WaitedTimes {
  public:

@@ -1,4 +1,4 @@
-#include "appliance/intake/sources/mqtt/subscriber/broker_absence.h"
+#include "appliance/intake/sources/mqtt/common/broker_absence.h"
 
 #include <algorithm>
 #include <functional>

@@ -1,9 +1,10 @@
-#include "appliance/intake/sources/mqtt/subscriber/waited_times.h"
+#include "appliance/intake/sources/mqtt/common/waited_times.h"
 
 #include <functional>
 #include <string>
 
 #include "forwarder/reading/source_time.h"
+#include "forwarder/settings/config_table.h"
 
 namespace holdfast {
 namespace {
@@ -22,7 +23,21 @@ std::optional<OwnTime> stated_instant(const PayloadView& payload, const FieldPat
   return time.ok() && time->type == OwnTime::Type::instant ? std::optional(*time) : std::nullopt;
 }
 
+const char* waited_field_rule(std::string_view name) {
+  return parse_field_path(name).ok() ? nullptr : R"(must be the names of JSON fields, like "time" or "meta.ts")";
+}
+
 }  // namespace
+
+std::vector<FieldPath> read_waited_time(ConfigTable& in) {
+  ConfigTable::Texts names;
+  in.texts("waited_time", names, waited_field_rule, nullptr);
+  std::vector<FieldPath> paths;
+  for (const std::string& name : names) {
+    if (auto path = parse_field_path(name)) paths.push_back(*std::move(path));
+  }
+  return paths;
+}
 
 std::optional<Nanoseconds> WaitedTimes::mark(Envelope& message, Nanoseconds since, bool trusts_receipt) {
   const std::int64_t since_ns = (since - kAbsenceMargin).count(), received_ns = message.origin.timestamp_ns;

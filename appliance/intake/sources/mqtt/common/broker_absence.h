@@ -17,7 +17,7 @@
 #include <string_view>
 #include <unordered_set>
 
-#include "appliance/intake/sources/mqtt/subscriber/queue_probe.h"
+#include "appliance/intake/sources/mqtt/common/queue_probe.h"
 
 namespace holdfast {
 
