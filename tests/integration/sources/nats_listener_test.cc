@@ -4,6 +4,7 @@
 
 #include <fstream>
 
+#include "tests/integration/gateway/gateway_scene.h"
 #include "tests/integration/scene.h"
 #include "tests/support/net/certificates.h"
 #include "tests/support/net/nats_socket.h"
@@ -65,6 +66,22 @@ TEST(NatsListener, PlainMessages_ThatAStopDiscards_RaiseALossAlertAtTheNextStart
   EXPECT_TRUE(eventually([&] { return needs_attention(box, "source_input_refused"); }));
   const Json status = box.status();
   EXPECT_EQ(status["sources"].list().at(0)["plain_dropped"].count() + status["accounting"]["taken"].count(), 3000U);
+}
+
+TEST(NatsSites, ThatForwardToEachOther_StoreEachMessageOnce) {
+  const NatsServer north_server, south_server;
+  const auto setup = [](const NatsServer& own, const NatsServer& other, const char* site) {
+    JetStreamClient(own.url()).make_stream(kEdgeStream, {"telemetry.>"});
+    return ApplianceSetup{.tables = nats_source(own.url(), kEdgeStream) + nats_target("other", other.url()),
+                          .site = site};
+  };
+  Appliance north(holdfast_binary(), setup(north_server, south_server, "north"));
+  Appliance south(holdfast_binary(), setup(south_server, north_server, "south"));
+  for (Appliance* site : {&north, &south}) site->start();
+  for (int repeat = 0; repeat < 2; ++repeat) JetStreamClient(north_server.url()).publish(kSubject, "ON", {});
+  ASSERT_TRUE(eventually([&] { return north.status()["sources"].list().at(0)["own_output"].count() == 2; }));
+  for (Appliance* site : {&north, &south}) EXPECT_EQ(site->status()["accounting"]["taken"].count(), 2U);
+  EXPECT_TRUE(needs_attention(north, "source_loop"));
 }
 
 TEST(NatsListener, Reload_OnlyWarnsOfACertificateThatExpiresSoon_ButRefusesAnUnreadableKey) {

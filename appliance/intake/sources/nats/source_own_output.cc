@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <span>
 
 #include "appliance/intake/subject_route.h"
 #include "crypto/text.h"
@@ -13,6 +14,7 @@ namespace {
 constexpr std::size_t kRemembered = std::size_t{1} << 17;  // twice the largest window; 1 MiB
 constexpr std::string_view kSiteHeader = "Holdfast-Site";
 constexpr std::string_view kSubjectHeader = "Holdfast-Subject";
+constexpr std::string_view kEarlierIdHeader = "Holdfast-Msg-Id";
 
 // Not cryptographic: a producer that forges a match only suppresses its own message.
 std::uint64_t fingerprint(std::int64_t accepted_ns, std::string_view key, std::string_view subject, ByteView payload) {
@@ -44,22 +46,30 @@ void NatsOwnOutput::note(const DueRecord& record) {
 std::optional<OwnOutput::Claim> NatsOwnOutput::claim(const Envelope& message) const {
   if (message.provenance) return std::nullopt;  // it keeps its key, so the ledger ends a loop
   const auto& headers = message.headers;
-  const auto site = std::ranges::find(headers, kSiteHeader, &Header::name);
-  if (site == headers.end() || !names_this_device(*site)) return std::nullopt;
-  const auto value = [&](std::string_view name) { return find_header(message, name).value_or(""); };
+  const auto is_ours = [this](const Header& one) { return names_this_device(one); };
+  const auto site = std::ranges::find_if(headers, is_ours);
+  if (site == headers.end()) return std::nullopt;
+  const auto value = [&](std::string_view name) {
+    const auto found = std::ranges::find(site, headers.end(), name, &Header::name);
+    return found == headers.end() ? std::string_view() : std::string_view(found->value);
+  };
   const auto spool_sequence = parse_decimal<Sequence>(value("Holdfast-Spool-Sequence"));  // a dead letter has none
   const auto accepted = parse_time(value("Holdfast-Accepted-At"));
   if (!spool_sequence || !accepted) return std::nullopt;
-  const auto subject = std::ranges::find(headers.begin(), site, kSubjectHeader, &Header::name);
-  const auto passes = std::ranges::count_if(headers, [&](const Header& one) { return names_this_device(one); });
-  return Claim{.key = value(kIdHeader),
-               .subject = subject == site ? message.subject : subject->value,
-               .stream = value("Holdfast-Stream"),
-               .site = site->value,
-               .stream_sequence = parse_decimal<std::uint64_t>(value("Holdfast-Sequence")).value_or(0),
-               .spool_sequence = *spool_sequence,
-               .accepted_wall_ns = *accepted,
-               .passes = static_cast<std::size_t>(passes)};
+  Claim claim{.key = find_header(message, kIdHeader).value_or(""),
+              .subject = message.subject,
+              .stream = value("Holdfast-Stream"),
+              .site = site->value,
+              .stream_sequence = parse_decimal<std::uint64_t>(value("Holdfast-Sequence")).value_or(0),
+              .spool_sequence = *spool_sequence,
+              .accepted_wall_ns = *accepted,
+              .passes = static_cast<std::size_t>(std::ranges::count_if(headers, is_ours))};
+  for (const Header& header : std::span(headers.begin(), site)) {
+    if (header.name == kSiteHeader) ++claim.later_sites;
+    if (header.name == kSubjectHeader) claim.subject = header.value;
+    if (header.name == kEarlierIdHeader) claim.key = header.value;
+  }
+  return claim;
 }
 
 bool NatsOwnOutput::would_loop(const Claim& claim, const Envelope& message, const Router& router) const {
