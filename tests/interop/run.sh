@@ -12,7 +12,7 @@
 #     jnats                    likewise the Java client from Maven Central; needs Maven and JDK 17 or later
 #     nats-rust                likewise async-nats from crates.io; needs cargo
 #     mysql, minio             Oracle MySQL and MinIO from conda-forge; needs micromamba, mamba or conda
-#     seaweedfs                SeaweedFS from conda-forge, for the join of large files
+#     seaweedfs, garage        SeaweedFS and Garage from conda-forge, for the join of large files
 #     duckdb                   DuckDB reads the batched objects that MinIO holds; both from conda-forge
 #     opensearch               OpenSearch from conda-forge, for the responses of its bulk API
 #     prometheus               Prometheus 3 from Debian unstable, for remote write 2.0
@@ -37,16 +37,16 @@ servers=()
 for argument in "$@"; do
   case "$argument" in
     --no-install) install=no ;;
-    nats-2.10 | nats-newest | mysql | minio | seaweedfs | duckdb | oracle-nosql | coherence | hivemq | arm64 | armhf)
+    nats-2.10 | nats-newest | mysql | minio | seaweedfs | garage | duckdb | oracle-nosql | coherence | hivemq)
       servers+=("$argument") ;;
     nats-go | nats-cli | nats-js-2 | nats-js-3 | nats-py | jnats | nats-rust) servers+=("$argument") ;;
-    opensearch | ntfy | prometheus | node-red | recipes) servers+=("$argument") ;;
+    opensearch | ntfy | prometheus | node-red | recipes | arm64 | armhf) servers+=("$argument") ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
     *) die "unknown argument '$argument'; see tests/interop/run.sh --help" ;;
   esac
 done
 [ ${#servers[@]} -gt 0 ] ||
-  servers=(nats-2.10 nats-newest mysql minio seaweedfs duckdb opensearch oracle-nosql coherence hivemq recipes
+  servers=(nats-2.10 nats-newest mysql minio seaweedfs garage duckdb opensearch oracle-nosql coherence hivemq recipes
     nats-go nats-cli nats-js-2 nats-js-3 nats-py jnats nats-rust ntfy prometheus node-red arm64 armhf)
 purposes=()
 for server in "${servers[@]}"; do
@@ -109,6 +109,11 @@ prepare() {
       directory=$(install_from_conda_forge seaweedfs) || return
       version=$(basename "$directory"/conda-meta/seaweedfs-*.json | cut -d- -f2)
       environment=("HOLDFAST_SEAWEEDFS=$directory/bin/weed" 'GTEST_FILTER=*/SeaweedFs')
+      programs=(forwarder_s3_join_test) ;;
+    garage)
+      directory=$(install_from_conda_forge garage) || return
+      version=$(basename "$directory"/conda-meta/garage-*.json | cut -d- -f2)
+      environment=("HOLDFAST_GARAGE=$directory/bin/garage" 'GTEST_FILTER=*/Garage')
       programs=(forwarder_s3_join_test) ;;
     duckdb)
       directory=$(install_from_conda_forge duckdb-cli minio-server) || return

@@ -6,6 +6,7 @@
 #include <atomic>
 #include <utility>
 
+#include "crypto/digest.h"
 #include "crypto/text.h"
 #include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/clients/pieces/join.h"
@@ -19,6 +20,8 @@ namespace {
 // Amazon allows itself several minutes, and some stores copy the whole file.
 constexpr Nanoseconds kCompletionDeadline = std::chrono::minutes(30);
 constexpr std::string_view kEmptyMd5 = "1B2M2Y8AsgTpgAmY7PhCfg==";  // a bucket with Object Lock requires a checksum
+// Garage refuses to copy an object below 3 KiB into a part. Only such a short piece may cross the link again.
+constexpr std::uint64_t kMostResentPieceBytes = 4096;
 
 // A step of the join, and the permissions that Amazon S3 requires for it.
 struct JoinStep {
@@ -120,6 +123,7 @@ class BucketJoin final : public JoinStore {
                       const std::function<std::string(std::uint32_t)>& key);
   Result<void> prove_condition(const TargetTransfer& transfer);
   Result<std::string> copy_pieces(const TargetTransfer& transfer, const std::string& key, const std::string& upload);
+  Result<std::string> resend_piece(const TargetTransfer& transfer, std::uint32_t number, S3Call part);
   Result<void> complete(const TargetTransfer& transfer, S3Call call, bool is_conditional);
 
   const S3TargetOptions options_;
@@ -211,6 +215,24 @@ Result<void> BucketJoin::prove_condition(const TargetTransfer& transfer) {
                                       : refusal_of(kMarking, transfer, *response);
 }
 
+// Reads the piece, and uploads it as that part. Returns the part's ETag.
+Result<std::string> BucketJoin::resend_piece(const TargetTransfer& transfer, std::uint32_t number, S3Call part) {
+  const auto piece = session_.send({"GET", key_of(transfer.path_of(number))});
+  if (!piece.ok()) return piece.error();
+  if (piece->status != 200) return refusal_of(kCopying, transfer, *piece);
+  if (sha256(as_bytes(piece->body)) != digests_[number - 1]) {
+    return coded_error(ErrorKind::unavailable, "pieces_missing",
+                       missing_pieces_detail(transfer.name, {number}, transfer.piece.file.count()));
+  }
+  part.headers = {{"Content-Type", "application/octet-stream"}};
+  part.body = piece->body;
+  const auto stored = session_.send(part);
+  if (!stored.ok()) return stored.error();
+  const auto tag = stored->header("ETag");
+  if (stored->status != 200 || !tag) return refusal_of(kCopying, transfer, *stored);
+  return std::string(*tag);
+}
+
 // Returns the body of the completion.
 Result<std::string> BucketJoin::copy_pieces(const TargetTransfer& transfer, const std::string& key,
                                             const std::string& upload) {
@@ -223,9 +245,14 @@ Result<std::string> BucketJoin::copy_pieces(const TargetTransfer& transfer, cons
                   {{"x-amz-copy-source", sigv4_encoded_path(source)}}};
   };
   PieceNumbers archived;  // by a lifecycle rule; the same piece replaces such an object
+  PieceNumbers too_short;
   const auto judge = [&](std::uint32_t index, const HttpResponse& response) -> Result<void> {
     if (s3_error_code(response.body) == "InvalidObjectState") {
       archived.insert(index + 1);
+      return {};
+    }
+    if (response.status == 400 && transfer.piece.file.bytes_of(index + 1) <= kMostResentPieceBytes) {
+      too_short.insert(index + 1);
       return {};
     }
     tags[index] = s3_element_text(response.body, "ETag");  // it stays escaped
@@ -237,6 +264,11 @@ Result<std::string> BucketJoin::copy_pieces(const TargetTransfer& transfer, cons
     return coded_error(ErrorKind::unavailable, "pieces_missing",
                        missing_pieces_detail(transfer.name, archived, transfer.piece.file.count()) +
                            ". The store has archived them, so exclude .holdfast-pieces/ from its lifecycle rules");
+  }
+  for (const std::uint32_t number : too_short) {
+    const auto tag = resend_piece(transfer, number, make(number - 1));
+    if (!tag.ok()) return tag.error();
+    tags[number - 1] = *tag;
   }
   std::string body = R"(<CompleteMultipartUpload xmlns="http://s3.amazonaws.com/doc/2006-03-01/">)";
   for (std::size_t index = 0; index < tags.size(); ++index)

@@ -1,4 +1,4 @@
-// MinIO or SeaweedFS on free ports of the loopback, from the program that tests/interop/servers.sh has installed.
+// MinIO, SeaweedFS or Garage on free loopback ports, from the program that tests/interop/servers.sh has installed.
 #pragma once
 
 #include <fmt/format.h>
@@ -31,15 +31,16 @@ inline HttpResponse ask_object_store(const S3Place& place, const S3Credentials& 
 
 class ObjectStore {
  public:
-  enum class Kind : std::uint8_t { minio, seaweedfs };
+  enum class Kind : std::uint8_t { minio, seaweedfs, garage };
   static constexpr const char* kBucket = "records";
 
   // Returns once the bucket takes objects.
   ObjectStore(Kind kind, const std::string& program) {
+    if (kind == Kind::garage) login_ = {"GK" + std::string(24, '1'), std::string(64, '2'), ""};
     std::filesystem::create_directory(directory_ / "data");
     std::ofstream(credentials_file()) << fmt::format("[default]\naws_access_key_id = {}\naws_secret_access_key = {}\n",
                                                      login_.access_key, login_.secret);
-    server_.start(kind == Kind::minio ? minio_command(program) : seaweedfs_command(program), {log(), log()},
+    server_.start(command_of(kind, program), {log(), log()},
                   {"MINIO_ROOT_USER=" + login_.access_key, "MINIO_ROOT_PASSWORD=" + login_.secret, "MINIO_UPDATE=off",
                    "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off"});
     const auto is_ready = [&] {
@@ -62,6 +63,28 @@ class ObjectStore {
 
  private:
   std::string log() const { return directory_ / "server.log"; }
+  std::vector<std::string> command_of(Kind kind, const std::string& program) const {
+    if (kind == Kind::garage) return garage_command(program);
+    return kind == Kind::minio ? minio_command(program) : seaweedfs_command(program);
+  }
+  // Garage gets its layout and its keys from commands, which wait until it runs.
+  std::vector<std::string> garage_command(const std::string& program) const {
+    const std::string config = directory_ / "garage.toml";
+    std::ofstream(config) << fmt::format(
+        "metadata_dir = '{0}'\ndata_dir = '{1}'\ndb_engine = 'sqlite'\nreplication_factor = 1\n"
+        "rpc_bind_addr = '127.0.0.1:{2}'\nrpc_public_addr = '127.0.0.1:{2}'\nrpc_secret = '{3}'\n"
+        "[s3_api]\ns3_region = 'us-east-1'\napi_bind_addr = '127.0.0.1:{4}'\n",
+        directory_ / "meta", directory_ / "data", free_port(), login_.secret, port_);
+    constexpr const char* kScript = R"sh(
+      export GARAGE_CONFIG_FILE="$1"
+      {
+        until "$0" status; do kill -0 $$ || exit; sleep 0.1; done
+        "$0" layout assign -z here -c 1G "$("$0" node id -q | cut -c-16)" && "$0" layout apply --version 1 &&
+          "$0" key import --yes "$2" "$3" && "$0" key allow --create-bucket "$2"
+      } &
+      exec "$0" server)sh";
+    return {"/bin/sh", "-c", kScript, program, config, login_.access_key, login_.secret};
+  }
   std::vector<std::string> minio_command(const std::string& program) const {
     return {program,
             "server",
@@ -98,7 +121,7 @@ class ObjectStore {
   }
 
   const TemporaryDirectory directory_;
-  const S3Credentials login_{"tester", "test-password", ""};
+  S3Credentials login_{"tester", "test-password", ""};
   const int port_ = free_port();
   Program server_;
 };

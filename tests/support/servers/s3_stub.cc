@@ -129,7 +129,7 @@ std::size_t S3Stub::open_uploads() const {
   return uploads_.size();
 }
 
-// Parts can only be copied, and may have any size.
+// Parts may have any size.
 StubAnswer S3Stub::multipart(const StubRequest& request, const std::string& key, const std::string& query) {
   if (query == "uploads=") {
     Upload& upload = uploads_[fmt::format("up%2F{}", next_upload_)];
@@ -140,6 +140,10 @@ StubAnswer S3Stub::multipart(const StubRequest& request, const std::string& key,
   }
   const auto upload = uploads_.find(query.substr(query.rfind('=') + 1));
   if (upload == uploads_.end()) return refusal(404, "NoSuchUpload");
+  if (request.method == "PUT" && !request.headers.contains("x-amz-copy-source")) {
+    upload->second.parts[std::stoi(query.substr(query.find('=') + 1))] = request.body;
+    return {200, {{"ETag", "\"1\""}}, ""};
+  }
   if (request.method == "PUT") {
     const auto source = objects_.find(request.header("x-amz-copy-source").substr(bucket().size() + 2));
     if (!manners_.may_read) return refusal(403, "AccessDenied");

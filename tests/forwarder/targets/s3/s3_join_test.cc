@@ -1,5 +1,5 @@
 // The join of large files in an object store (forwarder/clients/pieces/RULES.md): in real stores, and in a stub that
-// fails as Amazon documents it. tests/interop/run.sh supplies MinIO and SeaweedFS.
+// fails as Amazon documents it. tests/interop/run.sh supplies MinIO, SeaweedFS and Garage.
 #include "forwarder/targets/s3/s3_join.h"
 
 #include <atomic>
@@ -38,13 +38,15 @@ class S3JoinInRealStore : public testing::TestWithParam<std::string> {
       login_ = {SwiftWorld::server().access_key(), SwiftWorld::server().secret(), ""};
       return;
     }
-    const bool is_minio = GetParam() == "Minio";
-    const char* variable = is_minio ? "HOLDFAST_MINIO" : "HOLDFAST_SEAWEEDFS";
+    using Kind = ObjectStore::Kind;
+    const auto [kind, variable] = GetParam() == "Minio"    ? std::pair(Kind::minio, "HOLDFAST_MINIO")
+                                  : GetParam() == "Garage" ? std::pair(Kind::garage, "HOLDFAST_GARAGE")
+                                                           : std::pair(Kind::seaweedfs, "HOLDFAST_SEAWEEDFS");
     const char* program = std::getenv(variable);
     if (program == nullptr) GTEST_SKIP() << variable << " is not set";
-    const ObjectStore& store =
-        store_.emplace(is_minio ? ObjectStore::Kind::minio : ObjectStore::Kind::seaweedfs, program);
+    const ObjectStore& store = store_.emplace(kind, program);
     options_ = joining_by_path(s3_options(store.url(), store.credentials_file()));
+    if (kind == Kind::garage) options_.conditional = S3Conditional::if_supported;
     login_ = store.login();
   }
   HttpResponse ask(const char* method, const std::string& key, std::string_view query = "") const {
@@ -135,7 +137,7 @@ TEST_P(S3JoinInRealStore, Certify_TriesAJoin_AndLeavesNothing) {
   EXPECT_EQ(keys(), ObjectKeys());
 }
 
-INSTANTIATE_TEST_SUITE_P(Stores, S3JoinInRealStore, testing::Values("Swift", "Minio", "SeaweedFs"),
+INSTANTIATE_TEST_SUITE_P(Stores, S3JoinInRealStore, testing::Values("Swift", "Minio", "SeaweedFs", "Garage"),
                          [](const auto& test) { return test.param; });
 
 class S3Join : public testing::Test {
@@ -180,6 +182,35 @@ class S3Join : public testing::Test {
   S3TargetOptions options_ = joining_by_path(s3_options(store_.url(), directory_ / "credentials"));
   const std::vector<DueRecord> pieces_ = pieced_records("a.mp4", "0123456789", 4);
 };
+
+TEST_F(S3Join, ShortPieceThatTheStoreCannotCopy_IsSentAgain_AndNoOther) {
+  constexpr std::size_t kPiece = 5000;
+  const std::string content = varied_content((2 * kPiece) + 44);
+  const auto pieces = pieced_records("a.mp4", content, kPiece);
+  const auto refuse_copy_of = [&](const std::string& number) {
+    respond(
+        [number](const StubRequest& request) {
+          return request.headers.contains("x-amz-copy-source") &&
+                 request.path.find("?partNumber=" + number) != std::string::npos;
+        },
+        S3Stub::refusal(400, "InvalidRequest"));
+  };
+  ASSERT_TRUE(accepts_all(*make_s3_target(options_), data_pieces(pieces)));
+  refuse_copy_of("2");
+  EXPECT_STREQ(outcome_of_piece(*make_s3_target(options_), pieces.back()).state, "join_refused");
+  refuse_copy_of("3");
+  ASSERT_TRUE(accepts_all(*make_s3_target(options_), {pieces.back()}));
+  EXPECT_EQ(store_.objects().at(kKey).content, content);
+}
+
+TEST_F(S3Join, ShortPieceThatIsReadWrongly_CountsAsMissing) {
+  store_.first_ask([](const StubRequest& request) -> std::optional<StubAnswer> {
+    if (request.method == "GET") return StubAnswer{200, {}, "4568"};
+    return is_copy(request) ? std::optional(S3Stub::refusal(400, "InvalidRequest")) : std::nullopt;
+  });
+  EXPECT_EQ(parse_missing_pieces(outcome_of_file().detail, 3), PieceNumbers{2});
+  expect_recovery();
+}
 
 TEST_F(S3Join, ErrorInsideA200_IsAFailure_AndAbortsTheUpload) {
   StubAnswer late_error = S3Stub::refusal(200, "InternalError");
