@@ -1,10 +1,15 @@
 #include "appliance/service/notify/notify_sender.h"
 
+#include <arpa/inet.h>
 #include <fmt/format.h>
+#include <ifaddrs.h>
+#include <net/if.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <condition_variable>
+#include <cstring>
 #include <memory>
 #include <mutex>
 #include <thread>
@@ -23,6 +28,10 @@ namespace holdfast {
 namespace {
 
 constexpr std::size_t kMostResponseBytes = 2048;  // the rest is not received, because the link may be metered
+// libcurl tries only the strongest mechanism that a server offers. Kerberos needs a ticket, and many servers offer
+// challenges that their hashed passwords cannot answer. The plain ones are safe, because a login needs TLS.
+constexpr const char* kPlainMailLogins = "AUTH=PLAIN;AUTH=LOGIN";
+constexpr const char* kChallengeMailLogins = "AUTH=CRAM-MD5;AUTH=DIGEST-MD5;AUTH=NTLM";
 
 Result<NotifyUrl> load_notify_url(const SecretUrl& secret, MailUrl mail) {
   const auto text = secret.file.empty() ? Result<std::string>(secret.text) : SecretFile(secret.file).read_if_named();
@@ -30,6 +39,22 @@ Result<NotifyUrl> load_notify_url(const SecretUrl& secret, MailUrl mail) {
   auto url = parse_notify_url(*text, mail);
   if (!url) return Error{ErrorKind::invalid, "the URL in " + secret.file + ' ' + url.error().text};
   return url;
+}
+
+// The greeting needs a full host name or an address (RFC 5321, 4.1.4), and few devices have a name in the DNS.
+std::string mail_greeting_address() {
+  ifaddrs* first = nullptr;
+  if (::getifaddrs(&first) != 0) first = nullptr;
+  const std::unique_ptr<ifaddrs, decltype(&::freeifaddrs)> all(first, ::freeifaddrs);
+  for (const ifaddrs* one = first; one != nullptr; one = one->ifa_next) {
+    const bool is_outward = (one->ifa_flags & (IFF_RUNNING | IFF_LOOPBACK)) == IFF_RUNNING;
+    if (!is_outward || one->ifa_addr == nullptr || one->ifa_addr->sa_family != AF_INET) continue;
+    sockaddr_in address{};
+    std::memcpy(&address, one->ifa_addr, sizeof address);
+    std::array<char, INET_ADDRSTRLEN> text{};
+    if (::inet_ntop(AF_INET, &address.sin_addr, text.data(), text.size()) != nullptr) return text.data();
+  }
+  return "127.0.0.1";
 }
 
 class NotifyRequest {
@@ -53,7 +78,13 @@ class NotifyRequest {
     set_address(to);
     if (message != nullptr) url_.is_mail ? set_mail(to, *message) : set_post(to, *message);
     if (!is_set_up || !to.good()) return {{"this build of libcurl does not support the request"}};
-    return judge(perform(go_on));
+    const Nanoseconds deadline = Progress::now() + config_.timeout;
+    CURLcode code = perform(go_on, deadline);
+    if (url_.is_mail && code == CURLE_LOGIN_DENIED && status_ / 100 == 2) {  // its greeting had neither mechanism
+      to.set(CURLOPT_LOGIN_OPTIONS, kChallengeMailLogins);
+      code = perform(go_on, deadline);
+    }
+    return judge(code);
   }
 
  private:
@@ -86,6 +117,9 @@ class NotifyRequest {
     body_ = mail_of(message, config_, to_hex(SecretKey::random().bytes()).substr(0, kIdDigits),
                     system_clock().wall().since_1970);
     for (const std::string& recipient : config_.to) add_to_list(recipient);
+    // libcurl greets with the URL's path.
+    to.text(CURLOPT_URL, fmt::format("{}/%5B{}%5D", trim_ends(url_.address, "/?#"), mail_greeting_address()));
+    to.set(CURLOPT_LOGIN_OPTIONS, kPlainMailLogins);
     to.text(CURLOPT_MAIL_FROM, config_.from);
     to.set(CURLOPT_MAIL_RCPT, list_.get());
     to.set(CURLOPT_MAIL_RCPT_ALLLOWFAILS, 1L);  // one closed mailbox must not silence the others
@@ -149,7 +183,7 @@ class NotifyRequest {
     return {{fmt::format("the request failed ({})", curl_easy_strerror(code)), is_outage}, response};
   }
 
-  CURLcode perform(const GoOn& go_on);
+  CURLcode perform(const GoOn& go_on, Nanoseconds deadline);
 
   const NotifyConfig& config_;
   const NotifyUrl url_;
@@ -160,9 +194,8 @@ class NotifyRequest {
 };
 
 // libcurl blocks in places, as for a mail server's last reply, so another thread ends the request through its socket.
-CURLcode NotifyRequest::perform(const GoOn& go_on) {
+CURLcode NotifyRequest::perform(const GoOn& go_on, Nanoseconds deadline) {
   const auto sockets = std::make_shared<SocketSet>(ConnectScope::current());
-  const Nanoseconds deadline = Progress::now() + config_.timeout;
   std::atomic<bool> is_abandoned = false;
   const std::jthread watch([&](const std::stop_token& stop) {
     std::mutex mutex;

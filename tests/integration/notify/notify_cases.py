@@ -28,21 +28,39 @@ RIGHT_LOGIN = "Basic cHVtcDpyaWdodA=="  # pump:right
 MOSQUITTO = shutil.which("mosquitto") or "/usr/sbin/mosquitto"
 SYSTEM_PYTHON = "/usr/bin/python3"
 MAIL_SERVER = """
-import ssl, sys, threading
+import hmac, ssl, sys, threading
 from aiosmtpd.controller import Controller
 from aiosmtpd.handlers import Mailbox
 from aiosmtpd.smtp import AuthResult
 tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
 tls.load_cert_chain("mail.pem", "mail.key")
 check = lambda server, session, envelope, how, login: AuthResult(success=login.password == b"p@ss", handled=False)
-plain, relay, starttls, smtps = map(int, sys.argv[1:])
+plain, relay, starttls, only_plain, only_login, only_cram, smtps = map(int, sys.argv[1:])
+class Strict(Mailbox):
+    async def handle_MAIL(self, server, session, envelope, address, options):
+        if "." not in session.host_name:
+            return "504 5.5.2 Helo command rejected: need fully-qualified hostname"
+        envelope.mail_from = address
+        return "250 OK"
+    async def auth_GSSAPI(self, server, arguments):
+        return AuthResult(success=False, handled=False)
+    async def auth_CRAM__MD5(self, server, arguments):
+        digest = (await server.challenge_auth(b"<1@mail>")).split()[-1].decode()
+        is_right = digest == hmac.new(b"p@ss", b"<1@mail>", "md5").hexdigest()
+        knows_password = server.transport.get_extra_info("sockname")[1] == only_cram
+        return AuthResult(success=is_right and knows_password, handled=False)
+def without(*mechanisms):
+    return dict(tls_context=tls, auth_required=True, authenticator=check, auth_exclude_mechanism=mechanisms)
 for port, options in (
     (plain, {}),
+    (only_plain, without("LOGIN", "CRAM-MD5", "GSSAPI")),
+    (only_login, without("PLAIN", "CRAM-MD5", "GSSAPI")),
+    (only_cram, without("PLAIN", "LOGIN")),
     (relay, dict(tls_context=tls, require_starttls=True)),
     (starttls, dict(tls_context=tls, require_starttls=True, auth_required=True, authenticator=check)),
     (smtps, dict(ssl_context=tls, auth_require_tls=False, authenticator=check)),
 ):
-    Controller(Mailbox("mail"), hostname="127.0.0.1", port=port, server_hostname="mail.example", **options).start()
+    Controller(Strict("mail"), hostname="127.0.0.1", port=port, server_hostname="mail.example", **options).start()
 threading.Event().wait()
 """
 
@@ -143,7 +161,7 @@ def mail_arrives_with_and_without_tls_and_a_login(world: World) -> None:
     certificate = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mail -keyout mail.key"
     command = [*certificate.split(), "-out", "mail.pem", "-addext", f"subjectAltName=IP:{HOST}"]
     subprocess.run(command, cwd=world.directory, check=True, capture_output=True)
-    plain, relay, starttls, smtps = ports = [free_port() for _ in range(4)]
+    plain, relay, starttls, *with_one_mechanism, smtps = ports = [free_port() for _ in range(7)]
     world.spawn(world.directory / "mail.log", [SYSTEM_PYTHON, "-c", MAIL_SERVER, *map(str, ports)])
     eventually(lambda: listens(smtps))
     addresses = ("--mail-from", "pump@plant.example", "--mail-to", "a@plant.example,b@plant.example")
@@ -170,7 +188,9 @@ def mail_arrives_with_and_without_tls_and_a_login(world: World) -> None:
     assert "250" in send_to(f"smtp://ops@plant.example:p@ss@{HOST}:{starttls}", 0)
     assert "535" in send_to(f"smtp://ops:wrong@{HOST}:{starttls}", 1)
     assert "does not offer TLS" in send_to(f"smtp://ops:p%40ss@{HOST}:{plain}", 1)
-    assert len(list(inbox.iterdir())) == 4
+    for port in with_one_mechanism:
+        assert "250" in send_to(f"smtp://ops@plant.example:p@ss@{HOST}:{port}/", 0)
+    assert len(list(inbox.iterdir())) == 7
     with socket.create_server((HOST, 0)) as silent:
         device.edit("[notify]\n", '[notify]\ntimeout = "1s"\n')
         send_to(f"smtp://{HOST}:{silent.getsockname()[1]}", 75)
