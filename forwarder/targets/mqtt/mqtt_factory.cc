@@ -31,7 +31,7 @@ const char* topic_template_rule(std::string_view value) {
   return value.size() <= kMaxSubject && TopicTemplate::parse(value)
              ? nullptr
              : "must be like \"{site}/{topic}\", without + or #; variables: {topic}, {site}, {key}, {subject}, "
-               "{stream}, {1} to {99}";
+               "{encoded_subject}, {stream}, {1} to {99}";
 }
 
 class MqttTargetFactory final : public TargetFactory, public MayPaceBacklog, public DatingTarget {

@@ -26,6 +26,7 @@ std::string with_whole_wildcards(std::string_view topic) {
 std::optional<TopicTemplate::Part> TopicTemplate::parse_variable(std::string_view braced) {
   if (braced == "{topic}") return Part{Kind::topic};
   if (braced == "{key}") return Part{Kind::key};
+  if (braced == "{encoded_subject}") return Part{Kind::encoded_subject};
   Part part{Kind::level, {}, SubjectTemplate::parse(braced)};
   if (!part.variable) return std::nullopt;
   if (braced == "{subject}") part.kind = Kind::subject;
@@ -68,6 +69,8 @@ std::optional<std::string> TopicTemplate::fill(const Delivery& delivery, const s
       topic.append(part.kind == Kind::level ? topic_of_subject(*value) : *value);
     } else if (part.kind == Kind::topic) {
       topic.append(topic_of_subject(delivery.record->envelope.subject));
+    } else if (part.kind == Kind::encoded_subject) {
+      topic.append(escaped_component(delivery.record->envelope.subject));
     } else {
       topic.append(part.kind == Kind::key ? key : part.text);
     }
@@ -94,7 +97,7 @@ std::string TopicTemplate::filter_for_any_record(const std::string& site) const 
       filter.append(part.text);
     } else if (part.kind == Kind::site) {
       filter.append(site);
-    } else if (part.kind == Kind::key) {
+    } else if (part.kind == Kind::key || part.kind == Kind::encoded_subject) {
       filter.push_back('+');
     } else {
       filter.resize(filter.rfind('/') + 1);  // the value can have any number of levels

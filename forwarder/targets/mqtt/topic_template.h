@@ -1,7 +1,7 @@
 // The topic that a record is published on, like "{site}/{topic}". Pure.
 //
 // It has the variables of SubjectTemplate, and {topic}: the subject as a topic (mqtt_topic.h). {1} to {99} are levels
-// of that topic, and {key} is percent-encoded, so that it stays within one level.
+// of that topic, and {key} and {encoded_subject} are percent-encoded, so that each stays within one level or property.
 #pragma once
 
 #include <cstdint>
@@ -29,11 +29,11 @@ class TopicTemplate {
   std::string filter_for_any_record(const std::string& site) const;
 
   bool has_key() const;
-  // Whether records with different subjects get different topics.
+  // Whether the topic has the whole subject, without percent-encoding.
   bool has_subject() const;
 
  private:
-  enum class Kind : std::uint8_t { text, topic, subject, key, site, stream, level };
+  enum class Kind : std::uint8_t { text, topic, subject, key, site, stream, level, encoded_subject };
   struct Part {
     Kind kind = Kind::text;
     std::string text = {};

@@ -95,6 +95,7 @@ TEST(TopicTemplate, Variables_AreFilledIn) {
   EXPECT_EQ(rendered("{2}/{stream}/{subject}", "a.v1//2"), "v1.2/TELEMETRY/a.v1//2");
   EXPECT_EQ(rendered("devices/d/messages/events/$.mid={key}", "a"),
             "devices/d/messages/events/$.mid=msg%3Aa%2Fb%2Bc%23%25");
+  EXPECT_EQ(rendered("e/subject={encoded_subject}", "barn.t&h=1//2+"), "e/subject=barn.t%26h%3D1%2F%2F2%2B");
 }
 
 TEST(TopicTemplate, InvalidTemplatesAndTopics_AreRefused) {
