@@ -3,6 +3,7 @@
 #include <cctz/time_zone.h>
 
 #include <cstdlib>
+#include <fstream>
 #include <optional>
 
 #include "forwarder/time/time_parser.h"
@@ -23,17 +24,31 @@ std::optional<std::chrono::seconds> offset_of_zone_setting(std::string_view name
   return time->offset;
 }
 
+// Debian 13 and Ubuntu 24.04 lack the files of old names like "US/Eastern", but still list them as "L TARGET NAME".
+bool load_zone_from(const std::string& directory, const std::string& name, cctz::time_zone& zone) {
+  if (cctz::load_time_zone(directory + '/' + name, &zone)) return true;
+  std::ifstream list(directory + "/tzdata.zi");
+  for (std::string line; std::getline(list, line);) {
+    std::string_view rest = line;
+    if (take_until(rest, " ") != "L") continue;
+    const std::string_view target = take_until(rest, " ");
+    if (rest == name) return cctz::load_time_zone((directory + '/').append(target), &zone);
+  }
+  return false;
+}
+
 bool load_named_zone(const std::string& name, cctz::time_zone& zone) {
   // cctz would also take a path, or "localtime", which means something else on each device.
   if (name.empty() || name.front() < 'A' || name.front() > 'Z' || name.find_first_of(".:") != std::string::npos)
     return false;
   // The portable build prefers its own files, because a host may have none, or a format too new for cctz.
   const char* launcher = std::getenv("HOLDFAST_LAUNCHER");
-  if (launcher != nullptr && std::getenv("TZDIR") == nullptr) {
+  const char* directory = std::getenv("TZDIR");
+  if (launcher != nullptr && directory == nullptr) {
     const std::string path = launcher;
-    if (cctz::load_time_zone(path.substr(0, path.rfind('/')) + "/share/zoneinfo/" + name, &zone)) return true;
+    if (load_zone_from(path.substr(0, path.rfind('/')) + "/share/zoneinfo", name, zone)) return true;
   }
-  return cctz::load_time_zone(name, &zone);
+  return load_zone_from(directory != nullptr && *directory == '/' ? directory : "/usr/share/zoneinfo", name, zone);
 }
 
 // Since 1970 on the zone's clock.

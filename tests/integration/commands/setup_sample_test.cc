@@ -210,6 +210,17 @@ TEST_F(InitSample, OptionsAnswerThoseRefusals) {
   EXPECT_CONTAINS(config(), R"(ch4 = "field:CH4", max_power = "field:Max\\. power")");
 }
 
+TEST_F(InitSample, OldZoneNameWithoutItsFile_IsFoundInTheListOfLinks) {
+  write_file("zones/America/New_York", file_text("/usr/share/zoneinfo/America/New_York"));
+  write_file("zones/tzdata.zi", "# version 2025b\nL America/Chicago US/Central\nL America/New_York US/Eastern\n");
+  write_file("in/a.csv", kLocalRows);
+  const std::string init =
+      fmt::format("TZDIR=$PWD/zones holdfast init box --from in/a.csv --follow{} --time-zone ", kToPoints);
+  for (const char* absent : {"US/Central", "US/East"})
+    EXPECT_CONTAINS(shell_.run(init + absent).err, "is not a known time zone");
+  EXPECT_CONTAINS(shell_.ok(init + "US/Eastern"), "level=1.5 1772377200000");
+}
+
 TEST_F(InitSample, TargetThatKeepsTheRowsOwnText_NeedsNoZone) {
   for (const std::string to :
        {"--to out", "--to https://api.example/in", "--column at=field:Time --to postgres://u@db.example/plant"}) {
