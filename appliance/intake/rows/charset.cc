@@ -2,6 +2,8 @@
 
 #include <iconv.h>
 
+#include <algorithm>
+#include <array>
 #include <bit>
 #include <cstdint>
 #include <map>
@@ -41,6 +43,16 @@ bool append_with_iconv(const std::string& name, std::string_view bytes, std::str
   return converted;
 }
 
+// Files with these names are in Microsoft's form. The strict Shift-JIS turns a backslash into a yen sign, and the
+// strict EUC-KR reads Microsoft's additional syllables as control characters.
+std::string iconv_name_of(std::string_view name) {
+  const auto is_name = [name](std::string_view one) { return equal_ignoring_case(name, one); };
+  if (std::ranges::any_of(std::array{"Shift_JIS", "Shift-JIS", "SJIS", "csShiftJIS", "MS_Kanji"}, is_name))
+    return "CP932";
+  if (std::ranges::any_of(std::array{"EUC-KR", "EUCKR", "csEUCKR", "ks_c_5601-1987"}, is_name)) return "CP949";
+  return std::string(name);
+}
+
 // Only windows-1252, ISO-8859-1 and ISO-8859-15 have these letters at these codes, under whichever name.
 bool is_western_encoding(const std::string& name) {
   std::string letters;
@@ -53,9 +65,7 @@ std::optional<Charset> Charset::named(std::string_view name) {
   // An empty name is the locale's encoding, and a suffix like //IGNORE drops characters.
   if (name.empty() || name.find_first_of(std::string_view("/,\0", 3)) != std::string_view::npos) return std::nullopt;
   Charset charset;
-  // Such files are in Microsoft's form. The strict one lacks some characters, and turns a backslash into a yen sign.
-  const auto is_name = [name](std::string_view one) { return equal_ignoring_case(name, one); };
-  charset.iconv_name_ = is_name("Shift_JIS") || is_name("Shift-JIS") || is_name("SJIS") ? "CP932" : name;
+  charset.iconv_name_ = iconv_name_of(name);
   const auto reads = [&](std::string_view bytes, std::string_view text) {
     std::string decoded;
     return append_with_iconv(charset.iconv_name_, bytes, decoded) && decoded == text;

@@ -382,6 +382,7 @@ std::vector<EncodedName> encoded_names() {
           {"windows-1251", "\xcf\xf1\xea\xee\xe2", "Псков"},
           {"Shift_JIS", "\x95\x5c\x83\x7c\x83\x5c", "表ポソ"},
           {"shift-jis", "\x87\x40~", "①~"},
+          {"EUC-KR", "\x8c\x63\xb9\xe6", "똠방"},
           {"windows-1255", "\xe0\xe1", "אב"}};
 }
 
