@@ -94,6 +94,7 @@ std::string nats_greeting_line(const NatsListenerOptions& options) {
                            {"proto", 1},
                            {"host", options.server.listen.host},
                            {"port", int{options.server.listen.port}},
+                           {"client_ip", ""},  // nats.swift requires the member; all clients get one greeting
                            {"headers", true},
                            {"jetstream", true},
                            {"max_payload", std::uint64_t{options.server.max_body_bytes}}};

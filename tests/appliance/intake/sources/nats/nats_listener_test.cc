@@ -394,6 +394,14 @@ TEST_F(NatsListenerTest, Tls_FollowsAPlainGreeting_AndIsRequired) {
   EXPECT_TRUE(reply.ok() && is_new_ack(reply->payload));
 }
 
+TEST_F(NatsListenerTest, Greeting_HasEveryMemberThatNatsSwiftRequires) {
+  run("");
+  const std::string greeting = logged_in().greeting();
+  for (const std::string name :
+       {"server_id", "server_name", "host", "port", "version", "max_payload", "proto", "go", "client_ip", "headers"})
+    EXPECT_NE(greeting.find('"' + name + "\":"), std::string::npos) << name;
+}
+
 TEST_F(NatsListenerTest, InputBeyondALimit_EndsOnlyItsConnection_AfterTheEarlierReplies) {
   run("max_body_bytes = 1024");
   NatsSocket bystander = logged_in();
