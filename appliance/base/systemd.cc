@@ -6,8 +6,46 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <filesystem>
+#include <fstream>
 
 namespace holdfast {
+namespace {
+
+std::string first_word_of_file(const std::string& path) {
+  std::string word;
+  std::ifstream(path) >> word;
+  return word;
+}
+
+bool has_swap_on_disk(const std::string& root) {
+  std::ifstream swaps(root + "/proc/swaps");
+  std::string line;
+  std::getline(swaps, line);  // the titles
+  while (std::getline(swaps, line)) {
+    const std::filesystem::path device = line.substr(0, line.find_first_of(" \t"));
+    if (!device.string().starts_with("/dev/zram")) return true;
+    // zram stays in memory, unless it writes back to a device.
+    if (first_word_of_file(root + "/sys/block/" + device.filename().string() + "/backing_dev").starts_with('/'))
+      return true;
+  }
+  return false;
+}
+
+// The limit of any enclosing control group counts.
+bool has_zero_swap_limit(const std::string& root) {
+  std::ifstream groups(root + "/proc/self/cgroup");
+  for (std::string line; std::getline(groups, line);) {
+    if (!line.starts_with("0::/")) continue;
+    for (std::filesystem::path group = line.substr(3);; group = group.parent_path()) {
+      if (first_word_of_file(root + "/sys/fs/cgroup" + group.string() + "/memory.swap.max") == "0") return true;
+      if (!group.has_relative_path()) break;
+    }
+  }
+  return false;
+}
+
+}  // namespace
 
 void notify_ready() {
   ::sd_notify(0, "READY=1");
@@ -46,6 +84,17 @@ void notify_extend_timeout(Nanoseconds by) {
 
 bool tell_journal(const std::string& line) {
   return ::access("/run/systemd/journal/socket", W_OK) == 0 && ::sd_journal_print(LOG_NOTICE, "%s", line.c_str()) == 0;
+}
+
+bool may_swap_to_disk(const std::string& root) {
+  return has_swap_on_disk(root) && !has_zero_swap_limit(root);
+}
+
+void warn_of_swap(Log& log) {
+  if (!may_swap_to_disk("")) return;
+  log.warning(
+      "messages can reach the disk unencrypted, because swap is on and no MemorySwapMax=0 is in effect; turn swap off "
+      "or encrypt it, or use the packaged unit and boot with cgroup_enable=memory");
 }
 
 }  // namespace holdfast

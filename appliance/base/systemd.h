@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "appliance/base/log.h"
 #include "spool/base/clock.h"
 
 namespace holdfast {
@@ -19,5 +20,10 @@ void notify_status(const std::string& line);
 void notify_extend_timeout(Nanoseconds by);
 // A line of a command's own in the system's journal (sd_journal_print(3)); false where there is none.
 bool tell_journal(const std::string& line);
+
+// Whether this process's memory can be swapped to a disk (I7). The units set MemorySwapMax=0, but systemd ignores that
+// without the kernel's memory controller. `root` has /proc and /sys.
+bool may_swap_to_disk(const std::string& root);
+void warn_of_swap(Log& log);
 
 }  // namespace holdfast

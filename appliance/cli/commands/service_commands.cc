@@ -119,6 +119,7 @@ int run_foreground(const CommonOptions& options, ServiceExtension* extension) {
   const Config& config = loaded.config;
   Log log(config.appliance.log_level, config.appliance.log_format);
   log_config_findings(log, options.config, loaded);
+  warn_of_swap(log);
 
   if (!guard_secrets()) return kExitTemporary;
   const auto refuse = [&](const Error& error) {

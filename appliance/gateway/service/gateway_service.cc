@@ -250,6 +250,7 @@ int run_gateway(const std::string& config_file) {
   check_gateway_can_start(loaded);
   log_config_findings(log, config_file, common_part(loaded));
   if (!loaded.ok()) return kExitUsage;
+  warn_of_swap(log);
   if (const auto present = check_state_is_present(config_file, config.state_dir, /*is_custody=*/false); !present) {
     log.error("cannot start", {{"error", present.error()}});
     return kExitTemporary;

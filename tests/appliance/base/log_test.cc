@@ -1,9 +1,11 @@
 #include <gtest/gtest.h>
 
+#include <filesystem>
 #include <fstream>
 #include <iterator>
 
 #include "appliance/base/log.h"
+#include "appliance/base/systemd.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {
@@ -17,6 +19,27 @@ std::string said(Talk talk) {
   ::testing::internal::CaptureStderr();
   talk();
   return ::testing::internal::GetCapturedStderr();
+}
+
+TEST(SwapWarning, IsDueForSwapOnADisk_WithoutALimitOfZero) {
+  const TemporaryDirectory directory;
+  const std::string root = directory / "root";
+  const auto may_swap_with = [&](const std::string& path, const std::string& text) {
+    std::filesystem::create_directories(std::filesystem::path(root + path).parent_path());
+    std::ofstream(root + path) << text;
+    return may_swap_to_disk(root);
+  };
+  const std::string titles = "Filename\tType\tSize\tUsed\tPriority\n";
+  EXPECT_FALSE(may_swap_with("/proc/swaps", titles));
+  EXPECT_FALSE(may_swap_with("/proc/swaps", titles + "/dev/zram0 partition\t524284\t0\t100\n"));
+  EXPECT_FALSE(may_swap_with("/sys/block/zram0/backing_dev", "none\n"));
+  EXPECT_TRUE(may_swap_with("/sys/block/zram0/backing_dev", "/dev/loop0\n"));
+  EXPECT_TRUE(may_swap_with("/proc/swaps", titles + "/var/swap file\t524284\t0\t-2\n"));
+  EXPECT_TRUE(may_swap_with("/proc/self/cgroup", "0::/system.slice/holdfast.service\n")) << "no memory controller";
+  const std::string own_limit = "/sys/fs/cgroup/system.slice/holdfast.service/memory.swap.max";
+  EXPECT_FALSE(may_swap_with(own_limit, "0\n"));
+  EXPECT_TRUE(may_swap_with(own_limit, "max\n"));
+  EXPECT_FALSE(may_swap_with("/sys/fs/cgroup/system.slice/memory.swap.max", "0\n"));
 }
 
 TEST(LogLine, Text_HasTimeLevelAndFields) {
