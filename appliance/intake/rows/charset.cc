@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <utility>
 
 #include "crypto/text.h"
 #include "forwarder/settings/config_table.h"
@@ -17,19 +18,22 @@
 namespace holdfast {
 namespace {
 
+bool has_only_ascii(std::string_view bytes) {
+  return !any_byte(bytes, [](std::uint8_t byte) { return byte >= 0x80; });
+}
+
 // Null if iconv lacks the encoding. A descriptor has state and is slow to open, so each thread keeps its own.
-iconv_t converter_from(const std::string& name) {
-  thread_local std::map<std::string, std::shared_ptr<void>> converters;
-  if (const auto found = converters.find(name); found != converters.end()) return found->second.get();
-  iconv_t opened = ::iconv_open("UTF-8", name.c_str());
+iconv_t converter_between(const std::string& from, const std::string& to) {
+  thread_local std::map<std::pair<std::string, std::string>, std::shared_ptr<void>> converters;
+  if (const auto found = converters.find({from, to}); found != converters.end()) return found->second.get();
+  iconv_t opened = ::iconv_open(to.c_str(), from.c_str());
   if (std::bit_cast<std::intptr_t>(opened) == -1) return nullptr;
-  converters[name].reset(opened, ::iconv_close);
+  converters[{from, to}].reset(opened, ::iconv_close);
   return opened;
 }
 
-bool append_with_iconv(const std::string& name, std::string_view bytes, std::string& out) {
+bool append_with_iconv(iconv_t converter, std::string_view bytes, std::string& out) {
   constexpr std::size_t kMostGrowth = 4, kFailed = SIZE_MAX;
-  iconv_t converter = converter_from(name);
   if (converter == nullptr) return false;
   const std::size_t begin = out.size();
   std::size_t unread = bytes.size(), free = kMostGrowth * unread;
@@ -53,12 +57,6 @@ std::string iconv_name_of(std::string_view name) {
   return std::string(name);
 }
 
-// Only windows-1252, ISO-8859-1 and ISO-8859-15 have these letters at these codes, under whichever name.
-bool is_western_encoding(const std::string& name) {
-  std::string letters;
-  return append_with_iconv(name, "\xc0\xd0\xdd\xde\xe4\xf0\xfd\xfe", letters) && letters == "ÀÐÝÞäðýþ";
-}
-
 }  // namespace
 
 std::optional<Charset> Charset::named(std::string_view name) {
@@ -68,7 +66,7 @@ std::optional<Charset> Charset::named(std::string_view name) {
   charset.iconv_name_ = iconv_name_of(name);
   const auto reads = [&](std::string_view bytes, std::string_view text) {
     std::string decoded;
-    return append_with_iconv(charset.iconv_name_, bytes, decoded) && decoded == text;
+    return append_with_iconv(converter_between(charset.iconv_name_, "UTF-8"), bytes, decoded) && decoded == text;
   };
   constexpr std::string_view kAscii = "09,;\"\r\n", kWide = "é€";
   if (reads(kWide, kWide)) return Charset();
@@ -81,18 +79,26 @@ std::optional<Charset> Charset::named(std::string_view name) {
 bool Charset::decode(std::string_view bytes, std::string& out) const {
   const std::size_t before = out.size();
   bool is_valid = false;
-  const auto is_ascii = [bytes] { return !any_byte(bytes, [](std::uint8_t byte) { return byte >= 0x80; }); };
   if (is_utf8()) {
-    is_valid = is_ascii() || holdfast::is_utf8(bytes);
-    out += bytes;
-  } else if (!is_utf16() && !is_ascii() && holdfast::is_utf8(bytes) && is_western_encoding(iconv_name_)) {
-    is_valid = true;  // Western text has no sequences like "Ã¼", whereas other scripts can be valid UTF-8 by chance
+    is_valid = has_only_ascii(bytes) || holdfast::is_utf8(bytes);
     out += bytes;
   } else {
-    is_valid = is_utf16() ? append_utf16_as_utf8(bytes, form_, out) : append_with_iconv(iconv_name_, bytes, out);
+    is_valid = is_utf16() ? append_utf16_as_utf8(bytes, form_, out)
+                          : append_with_iconv(converter_between(iconv_name_, "UTF-8"), bytes, out);
   }
   if (!is_valid) out.resize(before);
   return is_valid;
+}
+
+bool Charset::misreads_utf8(std::string_view line) const {
+  if (iconv_name_.empty() || has_only_ascii(line) || !holdfast::is_utf8(line)) return false;
+  std::string read;
+  if (!decode(line, read)) return true;
+  // A pair of bytes in Chinese text can be one character of UTF-8 by chance.
+  const auto begins_character = [](unsigned char byte) { return (byte & 0xc0U) != 0x80U; };
+  if (std::ranges::count_if(read, begins_character) <= std::ranges::count_if(line, begins_character)) return false;
+  // So can "Ø°" in windows-1252, but that encoding lacks the Arabic letter that it would be.
+  return append_with_iconv(converter_between("UTF-8", iconv_name_), line, read);
 }
 
 std::string Charset::problem() const {

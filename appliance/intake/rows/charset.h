@@ -25,6 +25,8 @@ class Charset {
 
   // Appends whole characters to `out` as UTF-8. If `bytes` are not valid, it returns false and leaves `out` unchanged.
   bool decode(std::string_view bytes, std::string& out) const;
+  // Whether the line is evidently UTF-8, which decode() would refuse or turn into text like "MÃ¼hle". For `init`.
+  bool misreads_utf8(std::string_view line) const;
   // The rest of a sentence about text that decode() refuses, with the remedy.
   std::string problem() const;
 

@@ -421,10 +421,10 @@ TEST(CsvSplitter, OtherEncoding_IsRightWithItsKey_AndBlocksTheFileWithout) {
   EXPECT_TRUE(Charset::named("utf8")->is_utf8());
 }
 
-TEST(CsvSplitter, Utf8_IsRecognisedUnderAWesternEncoding_AndUnderNoOther) {
+TEST(CsvSplitter, StatedEncoding_HoldsForBytesThatAreValidUtf8_UnlessTheFileHasAMark) {
   for (const char* name : {"windows-1252", "cp1252", "ISO-8859-1", "latin1", "ISO-8859-15"}) {
-    for (const char* file : {"°C,at\n1,Mühle\n", "\260C,at\n1,M\374hle\n"})
-      EXPECT_EQ(rows_of(file, encoded_as(name)), joined({R"(2 {"°C":1,"at":"Mühle"})"})) << name;
+    for (const char* file : {"\357\273\277Ø°C,at\n1,Mühle\n", "\330\260C,at\n1,M\374hle\n"})
+      EXPECT_EQ(rows_of(file, encoded_as(name)), joined({R"(2 {"Ø°C":1,"at":"Mühle"})"})) << name;
   }
   EXPECT_EQ(rows_of("n,at\n1,\xd0\xb8\n", encoded_as("windows-1251")), joined({R"(2 {"n":1,"at":"Рё"})"}));
   EXPECT_EQ(rows_of("n,at\n1,\xd9\x8e\n", encoded_as("windows-1250")), joined({R"(2 {"n":1,"at":"ŮŽ"})"}));

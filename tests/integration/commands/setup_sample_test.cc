@@ -210,6 +210,18 @@ TEST_F(InitSample, OptionsAnswerThoseRefusals) {
   EXPECT_CONTAINS(config(), R"(ch4 = "field:CH4", max_power = "field:Max\\. power")");
 }
 
+TEST_F(InitSample, MixedEncodings_AreRefused_ButTextThatIsUtf8ByChanceIsNot) {
+  const std::string western = "--encoding windows-1252 --to out", latin = "n,\330\260C\n1,M\374hle\n";
+  EXPECT_CONTAINS(follow(latin, western), R"("Ø°C":"Mühle")");
+  EXPECT_CONTAINS(follow("n,size\n1,\xd0\xa1\n", "--encoding GBK --to out"), "小");
+  EXPECT_CONTAINS(follow("\357\273\277n,at\n1,Mühle\n", western), "Mühle");
+  EXPECT_CONTAINS(refusal(latin + "2,Mühle\n", western), "a.csv has text in UTF-8");
+  write_file("both/old.csv", latin);
+  write_file("both/new.csv", "n,Ø°C\n2,Mühle\n");
+  EXPECT_CONTAINS(shell_.run("holdfast init two --from ./both --split csv " + western).err,
+                  "new.csv has text in UTF-8");
+}
+
 TEST_F(InitSample, OldZoneNameWithoutItsFile_IsFoundInTheListOfLinks) {
   write_file("zones/America/New_York", file_text("/usr/share/zoneinfo/America/New_York"));
   write_file("zones/tzdata.zi", "# version 2025b\nL America/Chicago US/Central\nL America/New_York US/Eastern\n");

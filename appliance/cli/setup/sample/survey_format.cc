@@ -7,6 +7,7 @@
 
 #include "appliance/cli/setup/sample/survey_steps.h"
 #include "appliance/intake/drop_directory.h"
+#include "appliance/intake/rows/line_splitter.h"
 #include "appliance/service/terminal/terminal_text.h"
 #include "forwarder/encoding/json_text.h"
 #include "forwarder/settings/config_table.h"
@@ -86,6 +87,26 @@ Result<void> settle_encoding(InitPlan& plan, SampledFiles& files, const Ask& ask
     }
   }
   read_sampled_files(files, sample.format, plan.follows);
+  return {};
+}
+
+// The service reads every file without a byte order mark in the source's one encoding.
+Result<void> check_one_encoding(const InitPlan& plan, const SampledFiles& files) {
+  const SampledFormat& format = plan.sample.format;
+  if (!format.csv && !format.splits_lines) return {};
+  for (const SampledFile& file : files) {
+    LineSplitter lines(format.encoding);
+    std::string_view rest = as_text(file.start.bytes);
+    if (!lines.begin(rest, true)) continue;
+    lines.allow_carriage_return_endings(rest, true);
+    while (const std::optional<std::string_view> line = lines.take(rest, file.start.is_whole)) {
+      if (!lines.encoding().misreads_utf8(*line)) continue;
+      return input_error(fmt::format(
+          "{} has text in UTF-8, which would be misread as {}, because a source has one encoding. Convert the files to "
+          "one encoding, or give those in UTF-8 a source of their own, without --encoding",
+          file.start.path, format.encoding.name()));
+    }
+  }
   return {};
 }
 
@@ -171,6 +192,7 @@ Result<SampledFiles> read_files(InitPlan& plan, PresentFiles& read, const Ask& a
   choose_format(plan, files);
   read_sampled_files(files, plan.sample.format, plan.follows);
   HOLDFAST_TRY(settle_encoding(plan, files, ask));
+  HOLDFAST_TRY(check_one_encoding(plan, files));
   HOLDFAST_TRY(check_files_have_lines(plan, files));
   HOLDFAST_TRY(settle_layout(plan, files));
   HOLDFAST_TRY(check_lines_are_no_table(plan, files));
