@@ -38,6 +38,7 @@ struct DueRecord {
   const std::string* former_site = nullptr;
   RunTime accepted_in{};  // the times above are as the frame has them, until a Timekeeper corrects them
   bool has_one_json_form = false;  // no release before 0.4.0 can have sent it; set by a Timekeeper
+  bool has_query_lane = false;     // set by a forwarder for a request with a query, unless it keeps its order
   RefillId refill = 0;             // not 0 for a copy (Spool::copy_route), whose `key` is that of its first delivery
   std::optional<Priority> copied_priority{};  // of that delivery
   std::string shared_order{};                 // set by a forwarder if the record keeps its order with other subjects

@@ -54,6 +54,7 @@ Result<std::vector<DueRecord>> Backlog::due(Drain drain, DueCursor& cursor, std:
   for (DueRecord& record : *found) {
     take_order_header(record);
     if (sends_objects()) record.shared_order.clear();
+    record.has_query_lane = !keeps_order(record) && !reading_query(record.envelope).empty();
     if (sends_objects() || !keeps_order(record)) continue;
     has_ordered_records_ = true;
     // D12. OTLP does not allow a retry after such answers, and all producers share the subject of a path.

@@ -21,7 +21,7 @@ enum class LaneKind : std::uint8_t {
   size,              // a site's large records of about one size
   partly_delivered,  // the records that wait for the same targets of a gateway
   site,
-  subject,  // of one site
+  subject,  // of one site; either its requests with a query, or its other records
 };
 
 struct LaneKey {
@@ -82,14 +82,15 @@ inline LaneKey lane_at_site(LaneKind kind, std::string name, const DueRecord& re
   return {kind, std::move(name)};
 }
 inline LaneKey subject_lane(const DueRecord& record) {
-  return lane_at_site(LaneKind::subject, record.order_subject(), record);
+  return lane_at_site(LaneKind::subject, record.order_subject() + (record.has_query_lane ? "\nquery" : ""), record);
 }
 // Looks up subject_lane() in a LaneMap.
 template <typename Map>
 auto find_subject(Map& map, const DueRecord& record) {
   if (map.empty()) return map.end();
-  return relayed_site(record).empty() ? map.find(LaneKeyView{LaneKind::subject, record.order_subject()})
-                                      : map.find(subject_lane(record));
+  const bool is_named_by_subject = relayed_site(record).empty() && !record.has_query_lane;
+  return is_named_by_subject ? map.find(LaneKeyView{LaneKind::subject, record.order_subject()})
+                             : map.find(subject_lane(record));
 }
 
 // At a hub.
