@@ -292,8 +292,15 @@ TEST(TwoReaders, OneOfAnEarlierRelease_KeepsItsConsumerForItself) {
   earlier.read_through_default_name();
   EXPECT_EQ(accept_five(earlier), "holdfast");
   later.box.configure({.tables = nats_source(earlier.edge.url(), kStream) + later.files(), .site = "truck-02"});
+  const auto waiting = [](const Site& site) {
+    const Json status = parse_json(site.box.command({"status", "--json"}).out).value_or(Json());
+    return json_text(status["left_at_sources"].list().at(0)["waiting"]);
+  };
+  EXPECT_EQ(waiting(earlier), "0");
+  EXPECT_NE(later.box.command({"status"}).err.find("up to 5 messages waiting"), std::string::npos);
   ASSERT_EQ(later.box.command({"sync"}).code, 0);
   ASSERT_FALSE(std::filesystem::is_empty(later.box.directory() + "/out"));
+  EXPECT_EQ(waiting(later), "0");
   delete_source_consumer(earlier.edge.url(), kStream);
   ASSERT_TRUE(later.starts() && earlier.starts());
   expect_each_reads_everything(earlier, earlier, later, 5);

@@ -1,6 +1,7 @@
 #include "appliance/intake/sources/nats/nats_source_factory.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <limits>
 #include <utility>
 
@@ -284,7 +285,9 @@ Result<std::string> NatsSourceFactory::discover_subject() const {
 Result<SourceBacklog> NatsSourceFactory::count_waiting(const std::string& site, const std::stop_token& stop) const {
   NatsSourceOptions options = options_;
   if (!consumer_named_ && !options.bind_only) options.site = site;
-  return count_stream_backlog(options, stop);
+  std::error_code unreadable;
+  const bool has_spool = std::filesystem::exists(context().state_dir + "/spool", unreadable) || unreadable;
+  return count_stream_backlog(options, has_spool, stop);
 }
 
 Result<void> NatsSourceFactory::preview(OutgoingMessage&& message, SourcePreview& into) const {

@@ -18,7 +18,8 @@ Result<StreamInfo> ask_stream_info(NatsConnection& connection, const NatsSourceO
   return Error{ErrorKind::not_found, "the server does not report the stream " + options.stream};
 }
 
-Result<SourceBacklog> count_stream_backlog(const NatsSourceOptions& options, const std::stop_token& stop) {
+Result<SourceBacklog> count_stream_backlog(const NatsSourceOptions& options, bool has_spool,
+                                           const std::stop_token& stop) {
   const auto connected = NatsConnection::connect(options.nats, {}, stop);
   if (!connected) return connected.error();
   NatsConnection& connection = **connected;
@@ -27,18 +28,20 @@ Result<SourceBacklog> count_stream_backlog(const NatsSourceOptions& options, con
   if (!stream) return stream.error();
   const SourceBacklog whole_stream{stream->messages, stream->messages > 0};
   if (stream->messages == 0) return whole_stream;
-  ConsumerNaming naming(options, [] { return std::string(); });
-  // The spool is not open, so a consumer with the default name may be another reader's.
-  const auto name = naming.choose_consumer(connection, *stream, options.consumer.name, false, true, ReadThrough::none);
-  if (!name) return whole_stream;
-  const auto reply = connection.request(in_domain(consumer_info_subject(options.stream, *name), options.domain), "",
-                                        kBacklogRequestLimit);
-  if (!reply) return whole_stream;
-  const auto parsed = parse_consumer_info(reply->payload);
-  const auto* consumer = std::get_if<ConsumerInfo>(&parsed);
-  if (consumer == nullptr) return whole_stream;
-  // An unacknowledged message may be committed already.
-  return SourceBacklog{consumer->pending + consumer->unacknowledged, consumer->unacknowledged > 0};
+  for (const ReadThrough used : {ReadThrough::none, ReadThrough::default_name}) {
+    ConsumerNaming naming(options, [] { return std::string(); });
+    const auto name = naming.choose_consumer(connection, *stream, options.consumer.name, false, true, used);
+    if (!name) break;
+    const auto reply = connection.request(in_domain(consumer_info_subject(options.stream, *name), options.domain), "",
+                                          kBacklogRequestLimit);
+    if (!reply) break;
+    const auto parsed = parse_consumer_info(reply->payload);
+    // An unacknowledged message may be committed already.
+    if (const auto* consumer = std::get_if<ConsumerInfo>(&parsed))
+      return SourceBacklog{consumer->pending + consumer->unacknowledged, consumer->unacknowledged > 0};
+    if (!has_spool) break;
+  }
+  return whole_stream;
 }
 
 }  // namespace holdfast

@@ -8,7 +8,9 @@ namespace holdfast {
 
 Result<StreamInfo> ask_stream_info(NatsConnection& connection, const NatsSourceOptions& options);
 
-// On a connection of its own. Returns soon after a stop request.
-Result<SourceBacklog> count_stream_backlog(const NatsSourceOptions& options, const std::stop_token& stop);
+// On a connection of its own. Returns soon after a stop request. The spool is not open, so the server's consumers tell
+// which one it uses: the site's own, or else the one with the default name. Without a spool, that is another reader's.
+Result<SourceBacklog> count_stream_backlog(const NatsSourceOptions& options, bool has_spool,
+                                           const std::stop_token& stop);
 
 }  // namespace holdfast
