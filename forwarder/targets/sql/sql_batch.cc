@@ -8,6 +8,7 @@
 #include <set>
 #include <string_view>
 
+#include "crypto/plain_digest.h"
 #include "crypto/text.h"
 #include "forwarder/refill_claims.h"
 #include "forwarder/targets/sql/checks/sql_rename_watch.h"
@@ -205,7 +206,7 @@ class Transaction {
     // judge_records() may have to roll back.
     if (table_.rows && (digest_in_table() || !compared_.empty())) return false;
     if (table_.mode == SqlMode::inbox || !fits_a_statement(into_.columns.size())) return false;
-    return table_.mode != SqlMode::upsert || turns().size() == 1;
+    return table_.mode != SqlMode::upsert || (turns().size() == 1 && claimed_upserts().empty());
   }
   bool fits_a_statement(std::size_t columns) const {
     return (table_.rows ? items_.size() : rows_.size()) * columns <= connection_.max_values();
@@ -254,6 +255,7 @@ class Transaction {
       case SqlMode::inbox:
         return claim_in_inbox(every_place());
       case SqlMode::upsert:
+        HOLDFAST_TRY(claim_upserts());
         return upsert();
       case SqlMode::insert_ignore:
       case SqlMode::insert: {
@@ -745,12 +747,35 @@ class Transaction {
   std::vector<Places> turns() const {
     std::map<std::string_view, std::size_t> seen;
     std::vector<Places> turns;
-    for (const std::size_t place : in_table(every_place())) {
+    for (const std::size_t place : in_table(with_outcome(OutcomeKind::delivered, every_place()))) {
       const std::size_t turn = seen[row_at(place).effect]++;
       if (turn == turns.size()) turns.emplace_back();
       turns[turn].push_back(place);
     }
     return turns;
+  }
+
+  // A refill's copy may restore a row.
+  Places claimed_upserts() const {
+    Places places = layout_.inbox_owner && batch_.refill == 0 ? every_place() : Places();
+    std::erase_if(places, [&](std::size_t place) { return !rows_[place].is_claimable; });
+    return places;
+  }
+
+  // The claim covers the content, rows and columns, so only a record that would write the same again is skipped.
+  Result<void> claim_upserts() {
+    const Places places = claimed_upserts();
+    for (const std::size_t place : places) {
+      const SqlRow& row = rows_[place];
+      std::string written = row.key + ' ' + to_hex(row.digest);
+      for (const SqlRow& one : row.table_rows()) written.append(" ").append(one.effect);
+      for (const SqlColumn& column : table_.columns) {
+        if (column.updated && !column.is_optional) written.append("\n").append(column.name);
+      }
+      upsert_claims_[&row] = second_claim_key(owner_, to_hex(blake2b_256({as_bytes(written)})));
+    }
+    HOLDFAST_TRY(claim(places));
+    return {};
   }
 
   Result<void> upsert() {
@@ -943,7 +968,8 @@ class Transaction {
   Result<void> look(const SqlInto& into, const std::string& key, const KeyOf& key_of, const Places& part, bool digest,
                     Holdings& holdings) {
     const bool has_owner = layout_.inbox_owner && into.table != table_.name;
-    HOLDFAST_TRY(ask(locks_rows()
+    const bool locks = locks_rows() && into.table == table_.name;
+    HOLDFAST_TRY(ask(locks
                          ? versions_statement(dialect_, table_, layout_.text_version, part.size()) + " FOR UPDATE"
                          : existing_statement(dialect_, into.table, key, digest, part.size(), has_owner),
                      keys_of(part, key_of)));
@@ -951,7 +977,7 @@ class Transaction {
       const auto held = holdings.find(row.at(0).value_or(""));
       if (held == holdings.end()) continue;
       held->second = {std::nullopt, true, digest ? row.at(1).value_or("") : ""};
-      if (locks_rows() && layout_.text_version) held->second.version = row.at(1);
+      if (locks && layout_.text_version) held->second.version = row.at(1);
       held->second.is_of_other_table = has_owner && row.at(2).value_or(owner_) != owner_;
     }
     return {};
@@ -1058,7 +1084,9 @@ class Transaction {
   std::optional<Outcome> copies_held_;      // the table cannot do what their refill asks
   std::vector<Outcome> outcomes_;
   std::map<std::string_view, std::string> second_claims_;  // by the record's key, which another table has claimed
+  std::map<const SqlRow*, std::string> upsert_claims_;
   const KeyOf claim_key_ = [this](const SqlRow& row) -> const std::string& {
+    if (const auto own = upsert_claims_.find(&row); own != upsert_claims_.end()) return own->second;
     const auto second = second_claims_.find(row.key);
     return second == second_claims_.end() ? row.key : second->second;
   };

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <set>
 #include <utility>
 
 #include "crypto/text.h"
@@ -311,10 +312,13 @@ void check_table(ConfigTable& in, SqlTable& table, bool allow_duplicates) {
                 "allow_duplicates");
   if (append && table.effect_key) in.complain("effect_key", "is not supported with mode \"append\"", "mode");
   if (!append && allow_duplicates) in.complain("allow_duplicates", "requires mode \"append\"", "mode");
-  for (const char* key : {"inbox", "refill_restores"}) {
-    if (table.mode != SqlMode::inbox && in.has(key)) in.complain(key, "requires mode \"inbox\"", "mode");
-  }
-  if (table.mode == SqlMode::inbox && table.inbox == table.name)
+  const bool may_have_inbox =
+      table.mode == SqlMode::inbox || (table.mode == SqlMode::upsert && table.version_column.empty());
+  if (!may_have_inbox && in.has("inbox"))
+    in.complain("inbox", R"(requires mode "inbox", or "upsert" without version_column)", "mode");
+  if (table.mode != SqlMode::inbox && in.has("refill_restores"))
+    in.complain("refill_restores", "requires mode \"inbox\"", "mode");
+  if ((table.mode == SqlMode::inbox || in.has("inbox")) && table.inbox == table.name)
     in.complain("inbox", "must differ from table", "table");
   if (!table.effect_key && in.has("effect_column")) in.complain("effect_column", "requires effect_key");
   const bool writes = !table.columns.empty() || (table.effect_key && table.mode != SqlMode::upsert);
@@ -770,8 +774,15 @@ Result<std::string> SqlTargetFactory::schema_for(const SchemaRequest& request) c
   const std::string names = join_each(others, ", ", [](const SqlTable& one) { return one.name; });
   if (chosen.empty()) return Error{ErrorKind::invalid, "the target has no table " + table + "; choose from " + names};
   const auto shares = [&](const SqlTable& one) { return one.mode == SqlMode::inbox && one.inbox == chosen[0].inbox; };
-  return sql_schema(dialect_, chosen, !request.has_global_keys || std::ranges::any_of(others, shares)) +
-         sql_grants(dialect_, chosen, options_.server.user, request.keeps_delivered);
+  std::string schema = sql_schema(dialect_, chosen, !request.has_global_keys || std::ranges::any_of(others, shares));
+  // An upsert's claims name their table, so it can share any inbox.
+  std::set<std::string> printed;
+  for (const SqlTable& one : chosen) printed.insert(one.mode == SqlMode::inbox ? one.inbox : one.name);
+  for (const SqlTable& one : chosen) {
+    if (claims_upserts(one) && printed.insert(one.inbox).second)
+      schema += '\n' + inbox_schema(dialect_, one.inbox, true);
+  }
+  return schema + sql_grants(dialect_, chosen, options_.server.user, request.keeps_delivered);
 }
 
 TableReport SqlTargetFactory::create_tables(const SchemaRequest& request, const ConfirmTables& confirm) const {

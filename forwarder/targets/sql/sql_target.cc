@@ -12,6 +12,7 @@
 #include "forwarder/targets/sql/checks/sql_inspection.h"
 #include "forwarder/targets/sql/checks/sql_privileges.h"
 #include "forwarder/targets/sql/model/sql_json.h"
+#include "forwarder/targets/sql/model/sql_version.h"
 #include "spool/base/ascii.h"
 #include "spool/base/new_stop_source.h"
 #include "spool/record/identity.h"
@@ -65,6 +66,20 @@ bool drop_infinity(const SqlTable& table, SqlRow& row) {
 
 bool stores_file(std::span<const SqlColumn> columns) {
   return std::ranges::any_of(columns, [](const SqlColumn& column) { return column.uses(ColumnSource::file); });
+}
+
+std::string inbox_destination(const SqlTable& table) {
+  return "inbox of " + table.name;
+}
+
+// Only a record shows that its producer chooses the keys, because a gateway does not know its devices' settings.
+void note_missing_inbox(RetentionCheck& retention, const SqlTable& table) {
+  (void)retention.verify(inbox_destination(table), system_clock(), [&] {
+    return std::vector<RetentionFinding>{
+        {Risk::unverified, "table_definition",
+         "table " + table.name + " has no usable inbox, so a repeat through another device can overwrite a newer " +
+             "row; create table " + table.inbox + " with the columns and grants that `holdfast target schema` prints"}};
+  });
 }
 
 }  // namespace
@@ -413,6 +428,8 @@ std::optional<SqlRow> SqlTarget::make_row(Lot& lot, std::size_t place) {
   } else if (std::get<SqlRow>(row).bytes > connection_->max_statement()) {
     lot.round.report(place, rejected(Reason::oversize));
   } else {
+    if (std::get<SqlRow>(row).is_claimable && !lot.layout.inbox_owner && claims_upserts(options_.tables[lot.number]))
+      note_missing_inbox(retention(), lot.table);
     return std::get<SqlRow>(std::move(row));
   }
   return std::nullopt;
@@ -514,6 +531,7 @@ Result<std::optional<Outcome>> SqlTarget::look_at(std::size_t number) {
   if (!inspection.ok()) return inspection.error();
   const std::string destination = "table " + std::to_string(number);
   retention().forget(destination);
+  if (inspection->layout.inbox_owner) retention().forget(inbox_destination(table));
   if (inspection->hold) return inspection->hold;
   const auto& types = inspection->layout.types;
   const auto before = std::exchange(last_types_[number], types);

@@ -1,5 +1,6 @@
 #include "forwarder/targets/sql/checks/sql_inspection.h"
 
+#include "forwarder/targets/sql/checks/sql_privileges.h"
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_repeat.h"
 #include "forwarder/targets/sql/model/sql_row.h"
@@ -109,6 +110,29 @@ struct Inspector {
                               "content_digest of table " + table + " must be " + dialect.traits().types.digest);
   }
 
+  Result<void> read_inbox(const SqlTable& table) {
+    const auto facts = read(into_inbox(table, false), kInboxKey, false);
+    if (!facts.ok()) return facts.error();
+    check_digest(table.inbox, *facts);
+    if (result.hold) return {};
+    SqlLayout& layout = result.layout;
+    layout.inbox_digest = find_fact(dialect, *facts, kDigestColumn) != nullptr;
+    const SqlColumnFact* owner = find_fact(dialect, *facts, kOwnerColumn);
+    layout.inbox_owner = layout.inbox_digest && can_fill_optional(SqlMode::inbox, owner) && owner->readable;
+    return {};
+  }
+
+  // An upsert goes on without an inbox. Only kOwnerColumn shows that a table of that name is not an application's.
+  Result<void> read_optional_inbox(const SqlTable& table) {
+    Inspector apart{dialect, connection, allow_discard};
+    HOLDFAST_TRY(apart.read_inbox(table));
+    if (!apart.result.layout.inbox_owner) return {};
+    const auto missing = missing_privilege(dialect, connection, inbox_needs(table));
+    if (!missing.ok()) return missing.error();
+    result.layout.inbox_digest = result.layout.inbox_owner = missing->empty();
+    return {};
+  }
+
   void describe(const SqlTable& table, const Facts& facts) {
     SqlLayout& layout = result.layout;
     for (const SqlColumnFact& fact : facts) {
@@ -149,15 +173,9 @@ Result<SqlInspection> inspect_table(const SqlDialect& dialect, SqlConnection& co
                                     bool allow_discard) {
   Inspector inspector{dialect, connection, allow_discard};
   SqlInspection& result = inspector.result;
-  if (table.mode == SqlMode::inbox) {
-    const auto facts = inspector.read(into_inbox(table, false), kInboxKey, false);
-    if (!facts.ok()) return facts.error();
-    inspector.check_digest(table.inbox, *facts);
-    if (result.hold) return result;
-    result.layout.inbox_digest = find_fact(dialect, *facts, kDigestColumn) != nullptr;
-    const SqlColumnFact* owner = find_fact(dialect, *facts, kOwnerColumn);
-    result.layout.inbox_owner = result.layout.inbox_digest && can_fill_optional(table.mode, owner) && owner->readable;
-  }
+  if (table.mode == SqlMode::inbox) HOLDFAST_TRY(inspector.read_inbox(table));
+  if (result.hold) return result;
+  if (claims_upserts(table)) HOLDFAST_TRY(inspector.read_optional_inbox(table));
   const bool only_key = dialect.traits().upsert_matches_any_key && table.mode == SqlMode::upsert;
   const auto facts = inspector.read(into_table(table), table.effect_key ? table.effect_column : "", only_key);
   if (!facts.ok()) return facts.error();

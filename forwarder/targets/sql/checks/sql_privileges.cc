@@ -9,6 +9,7 @@
 #include "forwarder/targets/sql/checks/sql_inspection.h"
 #include "forwarder/targets/sql/model/sql_copies.h"
 #include "forwarder/targets/sql/model/sql_name.h"
+#include "forwarder/targets/sql/model/sql_version.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -101,13 +102,17 @@ std::string enclosed(char mark, std::string_view text) {
   return out + mark;
 }
 
+std::vector<SqlNeed> inbox_needs(const SqlTable& table) {
+  using Kind = SqlNeed::Kind;
+  return {{Kind::insert, into_inbox(table, false)},
+          {Kind::select, into_inbox(table, false)},
+          {Kind::sequences, into_inbox(table, true)}};
+}
+
 std::vector<SqlNeed> delivery_needs(const SqlTable& table) {
   using Kind = SqlNeed::Kind;
   std::vector<SqlNeed> needs;
-  if (table.mode == SqlMode::inbox) {
-    for (const Kind kind : {Kind::insert, Kind::select}) needs.push_back({kind, into_inbox(table, false)});
-    needs.push_back({Kind::sequences, into_inbox(table, true)});
-  }
+  if (table.mode == SqlMode::inbox) needs = inbox_needs(table);
   for (const Kind kind : {Kind::insert, Kind::sequences}) needs.push_back({kind, into_table(table)});
   if (table.effect_key) needs.push_back({Kind::select, SqlInto{table.name, {table.effect_column}}});
   if (table.mode != SqlMode::upsert) return needs;
@@ -134,6 +139,7 @@ std::string sql_grants(const SqlDialect& dialect, const std::vector<SqlTable>& t
   PrivilegesByTable delivery, certification;
   for (const SqlTable& table : tables) {
     add_table_privileges(delivery_needs(table), delivery);
+    if (claims_upserts(table)) add_table_privileges(inbox_needs(table), delivery);
     add_table_privileges(certification_needs(table), certification);
   }
   const std::string grants = grant_lines(dialect, delivery, user, "");

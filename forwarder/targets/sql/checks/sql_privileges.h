@@ -10,8 +10,9 @@
 
 namespace holdfast {
 
-// For the table and its inbox.
+// For the table and its inbox, unless that is optional.
 std::vector<SqlNeed> delivery_needs(const SqlTable& table);
+std::vector<SqlNeed> inbox_needs(const SqlTable& table);
 std::vector<SqlNeed> certification_needs(const SqlTable& table);
 
 // To follow sql_schema(). What only certification needs is in comments, as is the index for refills without

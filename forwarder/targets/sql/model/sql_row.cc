@@ -37,7 +37,7 @@ std::array<std::uint8_t, 32> content_digest(const Envelope& envelope) {
 }
 
 bool needs_digest(const SqlTable& table, const SqlRow& row) {
-  if (table.mode == SqlMode::inbox || table.mode == SqlMode::insert) return true;
+  if (table.mode == SqlMode::inbox || table.mode == SqlMode::insert || row.is_claimable) return true;
   if (row.key_is_exclusive && is_keyed_by_record(table)) return false;
   return std::ranges::count(table.columns, ColumnSource::digest, &SqlColumn::source) > 0;
 }
@@ -517,6 +517,8 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
                      !find_header(original, kCertificationHeader);
   row.key = delivery.wire_key;
   row.key_is_exclusive = has_exclusive_key(*delivery.record);
+  row.is_claimable =
+      table.mode == SqlMode::upsert && !row.key_is_exclusive && !find_header(original, kCertificationHeader);
   if (table.effect_key) {
     row.effect = delivery.wire_key;
     if (const EffectKey& own = *table.effect_key) {

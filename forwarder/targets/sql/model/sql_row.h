@@ -33,6 +33,7 @@ struct SqlRow {
   std::vector<SqlRow> items{};
   std::string_view item_json{};  // of such a row; points into the payload
   bool key_is_exclusive = false;  // see has_exclusive_key()
+  bool is_claimable = false;      // of an upsert: another device may bring the same message; see claims_upserts()
   // If the payload has NaN or Infinity: the message as valid JSON, from which fields and items are read.
   std::shared_ptr<const Envelope> finite{};
   std::vector<std::size_t> dropped_infinity{};  // the columns that have NULL in its place

@@ -15,19 +15,6 @@
 namespace holdfast {
 namespace {
 
-std::string inbox_schema(const SqlDialect& dialect, const std::string& inbox, bool reuses) {
-  constexpr const char* kIfTaken =
-      "-- If this inbox exists, give it any column that it lacks, or set `inbox` to another name in [[target.table]].\n"
-      "-- Otherwise a message that two configurations receive would reach only one table.\n";
-  const SqlSchemaTypes& types = dialect.traits().types;
-  const auto name = [&](const char* column) { return quoted(dialect, column); };
-  return fmt::format("{}CREATE TABLE {}{} (\n  {} {} NOT NULL PRIMARY KEY,\n  {} {},\n  {} {},\n  {} {}\n){};\n",
-                     reuses ? "" : kIfTaken, reuses && dialect.traits().has_if_not_exists ? "IF NOT EXISTS " : "",
-                     quoted(dialect, inbox), name(kInboxKey), types.key, name(kDigestColumn), types.digest,
-                     name("taken_at"), types.inserted_at, name(kOwnerColumn), types.label,
-                     dialect.traits().table_options);
-}
-
 constexpr const char* kRowIdColumn = "holdfast_row_id";
 
 // A table has only one primary key and one generated number.
@@ -107,6 +94,19 @@ std::string sql_column_type(const SqlDialect& dialect, const SqlColumn& column) 
       return types.label;
   }
   return "";
+}
+
+std::string inbox_schema(const SqlDialect& dialect, const std::string& inbox, bool reuses) {
+  constexpr const char* kIfTaken =
+      "-- If this inbox exists, give it any column that it lacks, or set `inbox` to another name in [[target.table]].\n"
+      "-- Otherwise a message that two configurations receive would reach only one table.\n";
+  const SqlSchemaTypes& types = dialect.traits().types;
+  const auto name = [&](const char* column) { return quoted(dialect, column); };
+  return fmt::format("{}CREATE TABLE {}{} (\n  {} {} NOT NULL PRIMARY KEY,\n  {} {},\n  {} {},\n  {} {}\n){};\n",
+                     reuses ? "" : kIfTaken, reuses && dialect.traits().has_if_not_exists ? "IF NOT EXISTS " : "",
+                     quoted(dialect, inbox), name(kInboxKey), types.key, name(kDigestColumn), types.digest,
+                     name("taken_at"), types.inserted_at, name(kOwnerColumn), types.label,
+                     dialect.traits().table_options);
 }
 
 std::string sql_schema(const SqlDialect& dialect, const std::vector<SqlTable>& tables, bool reuses_inbox) {

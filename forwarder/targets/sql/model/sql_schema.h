@@ -19,6 +19,7 @@ inline constexpr const char* kInboxKey = "message_id";
 // CREATE TABLE statements for everything that the tables name, each once. For an operator to read, change and run.
 // The statement of a table that exists fails, except for an inbox with `reuses_inbox`.
 std::string sql_schema(const SqlDialect& dialect, const std::vector<SqlTable>& tables, bool reuses_inbox = false);
+std::string inbox_schema(const SqlDialect& dialect, const std::string& inbox, bool reuses);
 // The type that it prints for a column.
 std::string sql_column_type(const SqlDialect& dialect, const SqlColumn& column);
 
@@ -60,7 +61,7 @@ struct SqlLayout {
   std::vector<std::size_t> unreadable = {};  // the columns that the user may not select
   std::vector<std::size_t> optional = {};    // those of SqlTable::optional_columns that can be written
   bool has_exact_key_column = false;         // key_column() is there, and compares byte by byte
-  bool inbox_owner = false;                  // the inbox has the digest column, and kOwnerColumn
+  bool inbox_owner = false;                  // the inbox has the digest column, and kOwnerColumn; an upsert needs both
 };
 
 // The index of the first of `columns` that gets the record's key.

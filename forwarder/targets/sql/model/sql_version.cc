@@ -71,6 +71,10 @@ bool is_versioned_by_arrival(const SqlTable& table) {
   return std::ranges::any_of(table.columns, is_arrival_column);
 }
 
+bool claims_upserts(const SqlTable& table) {
+  return std::ranges::any_of(table.optional_columns, is_arrival_column);
+}
+
 std::string arrival_version(const SqlTable& table, const DueRecord& record, std::string_view site) {
   std::uint32_t columns = 0;
   for (const SqlColumn& column : table.columns) {

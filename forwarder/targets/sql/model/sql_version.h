@@ -26,6 +26,9 @@ SqlColumn arrival_column();
 bool is_arrival_column(const SqlColumn& column);
 // `table` is a result of with_optional_columns().
 bool is_versioned_by_arrival(const SqlTable& table);
+// Whether the configured table is an upsert without `version_column`. A second device accepts its copy of a message
+// later, so such a table claims the records whose key a producer chose, if the server has the inbox.
+bool claims_upserts(const SqlTable& table);
 
 // `site` has accepted the record.
 std::string arrival_version(const SqlTable& table, const DueRecord& record, std::string_view site);

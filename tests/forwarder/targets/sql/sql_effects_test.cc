@@ -1039,6 +1039,43 @@ TEST_P(SqlEffects, RequeuedUpsert_KeepsItsPlace) {
                                   [](const auto& one) { return one.text.find("holdfast_version") != one.text.npos; }));
 }
 
+TEST_P(SqlEffects, UpsertThatAnotherDeviceRepeats_ChangesNothingOnceThereIsAnInbox) {
+  std::int64_t now = 0;
+  const auto state = [&](const char* key, int value) {
+    DueRecord record = accepted_state(value, ++now % 2 == 0 ? "a" : "b", {1, 1000, true});
+    record.envelope.provenance->accepted.wall_ns += now;
+    record.key = key;
+    return record;
+  };
+  const auto names_inbox = [&] {
+    return std::ranges::any_of(target_->retention().findings(),
+                               [](const auto& one) { return one.text.find("no usable inbox") != one.text.npos; });
+  };
+  create_with_optional_columns(kStates);
+  ASSERT_EQ(send({state("gen:a:1", 1)}), Kinds{delivered});
+  EXPECT_FALSE(names_inbox());
+  ASSERT_EQ(send({state("msg:16", 5)}), Kinds{delivered});
+  EXPECT_TRUE(names_inbox());
+
+  query(inbox_schema(dialect(), table().inbox, false));
+  target_.reset();
+  ASSERT_EQ(send({state("msg:17", 7), state("msg:18", 9), state("msg:17", 7)}),
+            (Kinds{delivered, delivered, duplicate}));
+  EXPECT_EQ(send({state("msg:17", 7)}), Kinds{duplicate});
+  EXPECT_EQ(query("SELECT v FROM {0}"), "9\n");
+  EXPECT_FALSE(names_inbox());
+  // An id that is used again, and a state that returns under its hash, are new.
+  EXPECT_EQ(send({state("hash:on", 1), state("msg:17", 8), state("msg:18", 9), state("hash:on", 1)}),
+            (Kinds{delivered, delivered, duplicate, delivered}));
+  EXPECT_EQ(query("SELECT v FROM {0}"), "1\n");
+
+  query("DELETE FROM {0}");
+  DueRecord copy = state("msg:18", 9);
+  copy.refill = 1;
+  EXPECT_EQ(send({copy}), Kinds{delivered});
+  EXPECT_EQ(query("SELECT v FROM {0}"), "9\n");
+}
+
 TEST_P(SqlEffects, UpsertOfOtherColumns_IsNotHeldBackByTheVersion) {
   create_with_optional_columns(kStates);
   query("ALTER TABLE {0} ADD w varchar(9)");
