@@ -19,4 +19,9 @@ inline std::string_view kept_method(const Envelope& envelope) {
   return is_kept_method(method) ? method : std::string_view();
 }
 
+// It needs no method kept, but still has a path and credentials for its server.
+inline bool is_relayed_post(const Envelope& envelope) {
+  return find_header(envelope, kMethodHeader) == "POST";
+}
+
 }  // namespace holdfast

@@ -74,6 +74,7 @@ struct Config {
   // It is a gateway's, with [spool]. appliance.state_dir is then "custody" in the configured directory.
   bool takes_custody = false;
   bool ignores_query = false;    // of [gateway]: no record is held for its query
+  bool holds_posts = false;      // of [gateway]: a relay's POST waits for an HTTP target that relays
   Nanoseconds requeue_every{0};  // of [spool]; zero: never
   std::shared_ptr<const NotifyConfig> notify{};  // null without [notify]
   std::vector<Expectation> expectations{};

@@ -140,6 +140,7 @@ void read_gateway_section(ConfigTable& in, GatewayConfig& config) {
   in.text("subject", config.subject, subject_rule);
   in.text("fleet_bucket", config.fleet_bucket, fleet_bucket_rule);
   in.flag("ignore_query", config.ignores_query);
+  in.flag("hold_relayed_posts", config.holds_posts);
   read_fleet_keys(in, config.fleet);
   read_parts_keys(in, config.parts);
 }

@@ -13,7 +13,7 @@
 namespace holdfast {
 
 QueryScreen::QueryScreen(const Config& config)
-    : router_(router_by_position(config)), holds_queries_(!config.ignores_query) {
+    : router_(router_by_position(config)), holds_queries_(!config.ignores_query), holds_posts_(config.holds_posts) {
   for (const SourceConfig& source : config.sources) {
     if (source.ignores_query) ignoring_sources_.insert({source.name, source.id});
   }
@@ -31,28 +31,41 @@ void QueryScreen::remove_unwanted(DueRecord& record) const {
   if (ignoring_sources_.contains(envelope.source) && is_of_own_source(record)) remove_reading_query(envelope);
 }
 
-std::string QueryScreen::advice_for(const Envelope& envelope) const {
+std::string QueryScreen::advice_for(const Envelope& envelope, bool asks_only_http) const {
   const auto routed = router_.route(envelope);
   const Routed* way = std::get_if<Routed>(&routed);
   if (way == nullptr) return {};
   std::string advice;
   for (const TargetConfig& target : required_.at(static_cast<std::size_t>(way->route) - 1)) {
     const char* const own = target.factory->query_advice(envelope);
-    if (own == nullptr) return {};
+    if (own == nullptr || (asks_only_http && target.type != "http")) return {};
     if (advice.empty()) advice = fmt::format("for target {}, {}", target.name, own);
   }
   return advice;
 }
 
+std::optional<Outcome> QueryScreen::hold_request(const Envelope& envelope) const {
+  const std::string_view method = kept_method(envelope);
+  const bool is_post = holds_posts_ && is_relayed_post(envelope);
+  if (method.empty() && !is_post) return std::nullopt;
+  Envelope request = envelope;
+  remove_reading_query(request);
+  // An HTTP target that can take a PUT either relays, or wants only the reading.
+  for (Header& header : request.headers) {
+    if (is_post && header.name == kMethodHeader) header.value = "PUT";
+  }
+  const std::string advice = advice_for(request, is_post);
+  if (advice.empty()) return std::nullopt;
+  return with_detail(hold_for_query(advice),
+                     is_post ? fmt::format("a relayed POST would lose its path or credentials; {}. If its body is "
+                                           "enough, set hold_relayed_posts = false in [gateway]",
+                                           advice)
+                             : fmt::format("the request's method {} would be lost; {}", method, advice));
+}
+
 std::optional<Outcome> QueryScreen::hold(const Envelope& envelope) const {
   if (required_.empty()) return std::nullopt;
-  if (const std::string_view method = kept_method(envelope); !method.empty()) {
-    Envelope without_query = envelope;
-    remove_reading_query(without_query);
-    if (const std::string advice = advice_for(without_query); !advice.empty())
-      return with_detail(hold_for_query(advice),
-                         fmt::format("the request's method {} would be lost; {}", method, advice));
-  }
+  if (auto held = hold_request(envelope)) return held;
   if (!holds_queries_ || !envelope.reading.is_marked || reading_query(envelope).empty()) return std::nullopt;
   const std::string advice = advice_for(envelope);
   return advice.empty() ? std::nullopt : std::optional(hold_for_query(advice));

@@ -22,13 +22,14 @@ class QueryScreen {
   std::optional<Outcome> hold(const Envelope& envelope) const;
 
  private:
-  // Empty if a required target carries both.
-  std::string advice_for(const Envelope& envelope) const;
+  // Empty if a required target carries both. With `asks_only_http`, any other type of target does.
+  std::string advice_for(const Envelope& envelope, bool asks_only_http = false) const;
+  std::optional<Outcome> hold_request(const Envelope& envelope) const;
 
   Router router_{std::vector<RouteRule>()};
   std::vector<std::vector<TargetConfig>> required_;  // by route
   std::set<std::string> ignoring_sources_;           // by name and by id
-  bool holds_queries_ = false;
+  bool holds_queries_ = false, holds_posts_ = false;
 };
 
 }  // namespace holdfast

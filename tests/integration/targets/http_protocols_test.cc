@@ -174,6 +174,35 @@ TEST_P(HubWithoutRelay, HoldsARequestWithAMethod_UntilItsTargetRelays) {
   EXPECT_EQ(requests(), (Lines{"PUT /orders/7 a", "DELETE /orders/7 "}));
 }
 
+TEST_P(HubWithoutRelay, HoldsARelayedPost_UntilItsTargetRelays_OrTheHoldIsOff) {
+  const bool has_spool = GetParam();
+  start_behind_hub((has_spool ? "--spool --to " : "--to ") + server_.url(""));
+  ASSERT_EQ(submit("POST", "/orders/7/pay", "a").status, 200);
+  ASSERT_TRUE(reports("a relayed POST would lose", has_spool ? "hub/gateway.toml" : "box")) << json_text(status());
+  EXPECT_EQ(requests(), Lines());
+  shell_.ok(has_spool ? "sed -i /^hold_relayed_posts/d hub/gateway.toml"
+                      : R"(sed -i 's/{reading_query}"$/{path}{query}"\nrelay = true/' hub/gateway.toml)");
+  restart_with_hub();
+  EXPECT_TRUE(eventually([&] { return !requests().empty(); }, kLimit, kPause));
+  EXPECT_EQ(requests(), Lines{has_spool ? "POST / a" : "POST /orders/7/pay a"});
+}
+
+TEST_P(HubWithoutRelay, HoldsOnlyTheRequestsWithAQuery_UntilItIsIgnored) {
+  const bool has_spool = GetParam();
+  start_behind_hub((has_spool ? "--spool --to " : "--to ") + server_.url("/in"), "");
+  shell_.ok("sed -i '/^url/s/{reading_query}//' hub/gateway.toml");
+  restart_with_hub();
+  for (int number = 0; number < 20; ++number)
+    ASSERT_EQ(submit("POST", number % 2 == 0 ? "/weather?test=1" : "/weather", number % 2 == 0 ? "q" : "p").status,
+              201);
+  ASSERT_TRUE(reports("the request's query would be lost", has_spool ? "hub/gateway.toml" : "box"));
+  EXPECT_TRUE(eventually([&] { return requests().size() >= 10; }, kLimit, kPause));
+  EXPECT_EQ(requests(), Lines(10, "POST /in p"));
+  shell_.ok("sed -i 's/^.gateway.$/&\\nignore_query = true/' hub/gateway.toml");
+  restart_with_hub();
+  EXPECT_TRUE(eventually([&] { return std::ranges::count(requests(), "POST /in q") == 10; }, kLimit, kPause));
+}
+
 INSTANTIATE_TEST_SUITE_P(Spool, HubWithoutRelay, testing::Bool());
 
 TEST_F(HttpProtocols, Query_BecomesADirectoryOfRawFiles_UnlessItIsTooLong) {
@@ -189,8 +218,23 @@ TEST_F(HttpProtocols, Query_BecomesADirectoryOfRawFiles_UnlessItIsTooLong) {
   EXPECT_EQ(count("delivered"), 5U);
 }
 
+TEST_F(HttpProtocols, Query_HoldsOtherRequestsOfItsSubject_OnlyWithKeepOrder) {
+  shell_.init(fmt::format("box --listen 127.0.0.1:{} --to '{}'", port_, server_.url("/in")));
+  shell_.ok(R"(sed -i '/^url/s/{reading_query}"$/"\nkeep_order = true/' box/holdfast.toml)");
+  shell_.start();
+  for (const char* path : {"/weather", "/weather?test=1", "/weather", "/other"})
+    ASSERT_EQ(submit("POST", path, path).status, 201);
+  ASSERT_TRUE(reports("the request's query would be lost") && reaches("delivered", 2));
+  EXPECT_EQ(std::ranges::count(requests(), "POST /in /weather"), 1);
+  shell_.ok("sed -i /^keep_order/d box/holdfast.toml && holdfast reload -c box");
+  EXPECT_TRUE(reaches("delivered", 3) && reports("the request's query would be lost"));
+  EXPECT_EQ(std::ranges::count(requests(), "POST /in /weather"), 2);
+}
+
 TEST_F(HttpProtocols, Method_WaitsAtRawFiles_AndIsStoredInJsonFiles) {
   start_behind_hub("--spool --to out");
+  ASSERT_EQ(submit("POST", "/orders", "paid").status, 200);
+  ASSERT_TRUE(eventually([&] { return shell_.run("grep -r paid out").code == 0; }, kLimit, kPause));
   ASSERT_EQ(submit("DELETE", "/orders/7", "").status, 200);
   ASSERT_TRUE(reports("the request's method DELETE would be lost", "hub/gateway.toml"));
   shell_.ok(R"(sed -i 's/^format = "raw"/format = "json"/; /^keep_file_names/d' hub/gateway.toml)");

@@ -151,8 +151,7 @@ std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptio
     store_header(std::move(header), options.relay, common.headers);
   }
   if (!sender.empty()) common.headers.push_back({std::string(kClientHeader), std::move(sender)});
-  if (options.relay && is_kept_method(request.method))
-    common.headers.push_back({std::string(kMethodHeader), request.method});
+  if (options.relay && request.method != "GET") common.headers.push_back({std::string(kMethodHeader), request.method});
   if (keyed || request.target != request.path() || !subject_implies_path(common.subject, request.path()))
     common.headers.push_back({std::string(kPathHeader), request.target});
   if (is_numbered) {
