@@ -775,6 +775,7 @@ class Transaction {
       upsert_claims_[&row] = second_claim_key(owner_, to_hex(blake2b_256({as_bytes(written)})));
     }
     HOLDFAST_TRY(claim(places));
+    for (Outcome& outcome : outcomes_) outcome.is_unchecked = outcome.kind == OutcomeKind::duplicate;
     return {};
   }
 

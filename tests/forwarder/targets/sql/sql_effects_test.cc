@@ -1071,6 +1071,8 @@ TEST_P(SqlEffects, UpsertThatAnotherDeviceRepeats_ChangesNothingOnceThereIsAnInb
 
   query("DELETE FROM {0}");
   DueRecord copy = state("msg:18", 9);
+  // `replay` sends an unchecked duplicate again as a copy.
+  EXPECT_TRUE(deliver(*target_, {copy}).outcomes.at(0).value_or(Outcome()).is_unchecked);
   copy.refill = 1;
   EXPECT_EQ(send({copy}), Kinds{delivered});
   EXPECT_EQ(query("SELECT v FROM {0}"), "9\n");
