@@ -13,6 +13,11 @@ constexpr std::chrono::seconds kInputSlot(10);                 // a burst fits i
 constexpr std::int64_t kLeastInputSlots = 3;                   // so that a second burst is averaged too
 constexpr std::size_t kCountedSlots = 10'000;                  // more than a day, for a fleet that uploads daily
 constexpr std::uint32_t kRecordsPerEstimate = 100;             // an estimate reads all earlier slots
+constexpr Nanoseconds kArrivalSpan = std::chrono::seconds(5);
+// A device's backlog reaches a hub faster than it has arisen.
+constexpr Nanoseconds kLiveWithin = std::chrono::minutes(1);
+// A subscriber may be little faster than the input, so only a large backlog doubles the rate.
+constexpr double kCatchUpSeconds = 90, kLeastCatchUpShare = 0.2;
 // A wait ends when so many seconds' records may go, so that they share a call.
 constexpr double kPacedTogether = 0.1;
 
@@ -23,7 +28,20 @@ double DrainPace::debt(double rate, Nanoseconds now) const {
 }
 
 double DrainPace::rate() const {
-  return std::max(kLeastRate, 2.0 * std::max(input_, input_before_));
+  const double input = std::max({input_, input_before_, std::ranges::min(arrivals_)});
+  return std::max(kLeastRate, input + std::clamp(pending_ / kCatchUpSeconds, kLeastCatchUpShare * input, input));
+}
+
+// The records that are sent would show a fast input only after minutes, because they go slowly until then.
+void DrainPace::note_pending(std::uint64_t records, Nanoseconds now) {
+  pending_ = static_cast<double>(records);
+  if (span_began_ && now - *span_began_ < kArrivalSpan) return;
+  const std::chrono::duration<double> span = now - span_began_.value_or(now);
+  std::shift_left(arrivals_.begin(), arrivals_.end(), 1);
+  arrivals_.back() = span_began_ && is_span_live_ ? (pending_ + sent_less_pending_) / span.count() : 0;
+  span_began_ = now;
+  sent_less_pending_ = -pending_;
+  is_span_live_ = true;
 }
 
 // The burst is at least a quarter of a second's records, because a sleep ends late.
@@ -63,6 +81,9 @@ void DrainPace::count(const DueRecord& record, Nanoseconds now) {
     period_began_ = now;
   }
   const Acceptance first = record.first_accepted();
+  sent_less_pending_ += 1;
+  if (record.refill != 0 || Nanoseconds(first.wall_ns) < Nanoseconds(record.accepted_wall_ns) - kLiveWithin)
+    is_span_live_ = false;
   const std::int64_t slot = Nanoseconds(first.clock_trusted ? first.wall_ns : record.accepted_wall_ns) / kInputSlot;
   if (by_slot_.size() >= kCountedSlots && !by_slot_.contains(slot)) by_slot_.erase(by_slot_.begin());
   if (++by_slot_[slot] % kRecordsPerEstimate == 0) input_ = std::max(input_, lasting_input_until(slot));

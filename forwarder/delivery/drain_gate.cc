@@ -14,15 +14,16 @@ constexpr double kShareOfTimeLeft = 0.9, kSecondsToFinish = 2, kLeastSecondsLeft
 }  // namespace
 
 double DrainGate::rate_for(const TrackedRecord& pending, Nanoseconds now) {
+  if (!counted_at_ || now - *counted_at_ >= kCountPendingEvery) {
+    pending_ = count_pending_();
+    counted_at_ = now;
+    pace_.note_pending(pending_, now);
+  }
   Nanoseconds left = link_.access().changes_in.value_or(kNever);
   if (const Nanoseconds ordered = finish_by_; ordered > now) left = std::min(left, ordered - now);
   // `send_by` is half of the way to the expiry.
   if (pending.send_by != kNever) left = std::min(left, (2 * pending.send_by) - pending.accepted_at - now);
   if (left == kNever) return pace_.rate();
-  if (!counted_at_ || now - *counted_at_ >= kCountPendingEvery) {
-    pending_ = count_pending_();
-    counted_at_ = now;
-  }
   const double seconds = (kShareOfTimeLeft * std::chrono::duration<double>(left).count()) - kSecondsToFinish;
   return std::max(pace_.rate(), static_cast<double>(pending_) / std::max(seconds, kLeastSecondsLeft));
 }

@@ -200,6 +200,20 @@ class Drains {
     for (const Record& record : scenario_.records) rig.expect_stored(record, period * kFiles, Rule::d15);
   }
 
+  // Input begins at the start, or after a quiet time. The subscriber is a quarter faster.
+  void steady_input() {
+    const Nanoseconds every = pick({2ms, 2ms, 5ms}), begins = pick({0s, 13s, 307s});
+    scenario_.is_paced = true;
+    add(1, 0s, 0s, 1);
+    add(static_cast<std::size_t>(150s / every), begins, every, 3);
+    ScriptRig rig(scenario_, journal_, {});
+    rig.respond = [](const Record&, Nanoseconds) { return accepted(); };
+    rig.run_until(begins + 3min);
+    for (const Record& record : scenario_.records)
+      rig.expect_stored(record, record.at + (record.at < begins + 135s ? 25s : 100ms), Rule::d15);
+    expect_no_overflow(rig, every * 4 / 5);
+  }
+
   // The device goes on accepting 500 records a second.
   void busy_device(Nanoseconds outage) {
     scenario_.is_paced = true;
@@ -285,6 +299,7 @@ void run_drains(std::uint64_t seed, Journal& journal) {
   if (seed % 4 == 3 && journal.violations.empty()) Drains(seed, journal).small_burst();
   if (seed % 8 == 0 && journal.violations.empty()) Drains(seed, journal).large_burst();
   if (seed % 50 == 4 && journal.violations.empty()) Drains(seed, journal).periodic_files();
+  if (seed % 25 == 5 && journal.violations.empty()) Drains(seed, journal).steady_input();
   if (seed % 50 == 3 && journal.violations.empty()) Drains(seed, journal).busy_device(5s);
   if (seed == kSeedOfLongOutage && journal.violations.empty()) Drains(seed, journal).busy_device(1h);
 }
