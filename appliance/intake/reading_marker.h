@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -31,8 +32,8 @@ class ReadingMarker {
   ReadingMarker();
   ~ReadingMarker();
 
-  // A message that is marked already stays as it is.
-  void mark(const ReadingRules& rules, std::string_view site, Incoming& message);
+  // A message that is marked already stays as it is. `later` are the unmarked ones that follow it in its batch.
+  void mark(const ReadingRules& rules, std::string_view site, Incoming& message, std::span<const Incoming> later = {});
   // As in SavedTimes. Both may wait for the disk.
   void save_before_commit();
   void close();
@@ -40,7 +41,6 @@ class ReadingMarker {
  private:
   struct OwnTimes;
 
-  void place_stated_time(const ReadingRules& rules, Incoming& message, std::uint64_t sensor, PointKeyTime time);
   void place_line(Envelope& envelope);
   std::uint64_t shift_in_burst(std::int64_t timestamp_ns);
 

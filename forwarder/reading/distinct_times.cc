@@ -9,13 +9,11 @@ namespace {
 // The last tenth of the millisecond is left for the readings that follow with the same time.
 constexpr std::uint32_t kChecksumRange = 900'000;
 constexpr std::uint64_t kHasEqualRows = 1;  // the owner of such a group's entry
+// So many rows that repeat an earlier file's make a copy, even if a later one was corrected.
+constexpr std::size_t kRowsThatProveACopy = 8;
 
 // The types of digests. They are a part of the saved format.
 constexpr std::uint8_t kGroupKey = 1, kMillisecondKey = 2, kSensorKey = 3, kFileKey = 4, kRowKey = 5, kLaterRowKey = 6;
-
-std::uint64_t file_of_row_number(std::uint64_t row) {
-  return row >> 32U;
-}
 
 std::uint32_t first_own_digits(bool is_exact, ByteView payload) {
   return is_exact ? 0 : crc32c(payload) % kChecksumRange;
@@ -44,6 +42,10 @@ std::uint64_t DistinctTimes::group_key(const Reading& reading, std::uint32_t lat
   return memory_.digest(kGroupKey, reading.series, static_cast<std::uint64_t>(reading.time_ns) + later_ns);
 }
 
+std::uint64_t DistinctTimes::content_key(const Reading& reading) const {
+  return memory_.digest(kRowKey, group_key(reading), reading_digest(0, reading.payload));
+}
+
 DistinctTimes::Place DistinctTimes::place(const Reading& reading) {
   TimeTable& table = memory_.table;
   TimeEntry group{.key = group_key(reading)};
@@ -70,6 +72,7 @@ DistinctTimes::Place DistinctTimes::place(const Reading& reading) {
     const TimeEntry file{.key = file_key, .digits = entry.digits};
     table.put(file);
     memory_.last_row = {entry, file, group};
+    copying_file_ = is_known ? std::optional(file_of_row_number(*reading.row)) : std::nullopt;
   }
   table.put(group);
   constexpr auto kRange = static_cast<std::uint64_t>(kMillisecondInNs);
@@ -77,21 +80,39 @@ DistinctTimes::Place DistinctTimes::place(const Reading& reading) {
 }
 
 DistinctTimes::Match DistinctTimes::match_message(const Reading& reading, const TimeEntry& group) const {
-  const TimeEntry fresh{.key = memory_.digest(kSensorKey, group.key, reading.sensor),
-                        .owner = memory_.digest(kRowKey, group.key, reading_digest(0, reading.payload))};
+  const TimeEntry fresh{.key = memory_.digest(kSensorKey, group.key, reading.sensor), .owner = content_key(reading)};
   const std::optional<TimeEntry> previous = memory_.table.find(fresh.key);
   return previous && previous->owner == fresh.owner && !reading.is_event ? Match{*previous, true} : Match{fresh};
+}
+
+// P3. The row equals the one with these digits, and is its file's first in the group. A second sale can look the same.
+bool DistinctTimes::begins_copy(const Reading& reading, std::uint32_t digits, const TimeEntry& group) const {
+  const bool is_only_row = digits == group.digits && digits == first_own_digits(reading.is_exact, reading.payload);
+  if (is_only_row || copying_file_ == file_of_row_number(reading.row.value_or(0))) return true;
+  for (std::size_t between = 0; between + 1 < kRowsThatProveACopy; ++between) {
+    const std::optional<Reading> below = reading.row_below ? reading.row_below(between) : std::nullopt;
+    if (!below) return between > 0;
+    const std::uint64_t key = content_key(*below);
+    std::optional<TimeEntry> equal = memory_.table.find(key);
+    if (group_key(*below) != group.key) return between > 0 || equal;
+    if (digits == group.digits) return between > 0;
+    if (equal && equal->digits != digits + 1) equal = memory_.table.find(memory_.digest(kLaterRowKey, key, digits + 1));
+    if (!equal) return false;
+    digits = equal->digits;
+  }
+  return true;
 }
 
 // The first row with a content is found by that content, and each later one also by the row above it.
 DistinctTimes::Match DistinctTimes::match_row(const Reading& reading, std::uint64_t row,
                                               const std::optional<TimeEntry>& above, TimeEntry& group) const {
-  const auto match = [row](std::uint64_t key, const std::optional<TimeEntry>& equal, bool may_be_copy) {
-    const bool is_known =
-        equal && (equal->owner == row || (may_be_copy && file_of_row_number(equal->owner) != file_of_row_number(row)));
+  const auto match = [&](std::uint64_t key, const std::optional<TimeEntry>& equal, bool may_be_copy) {
+    const bool is_copy = equal && may_be_copy && file_of_row_number(equal->owner) != file_of_row_number(row) &&
+                         (above || begins_copy(reading, equal->digits, group));
+    const bool is_known = is_copy || (equal && equal->owner == row);
     return is_known ? Match{{key, row, equal->digits, equal->extra}, true} : Match{{key, row}};
   };
-  const std::uint64_t key = memory_.digest(kRowKey, group.key, reading_digest(0, reading.payload));
+  const std::uint64_t key = content_key(reading);
   const std::uint64_t later_key = memory_.digest(kLaterRowKey, key, above ? above->digits + 1 : 0);
   const std::optional<TimeEntry> equal = memory_.table.find(key);
   if (!equal) return {{key, row}, false, later_key};

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <vector>
 
@@ -22,6 +23,11 @@ std::int64_t own_time_digits(const ReadingFacts& facts, ByteView payload);
 // A hash that is the same in every run and release, so that it can be saved.
 std::uint64_t reading_digest(std::uint64_t seed, ByteView bytes);
 
+// For Reading::row.
+inline std::uint64_t file_of_row_number(std::uint64_t row) {
+  return row >> 32U;
+}
+
 class DistinctTimes {
  public:
   // After a crash, each group leaves out so many digits. Fewer may be in use without being on the disk.
@@ -37,6 +43,8 @@ class DistinctTimes {
     std::uint64_t earlier_rows = 0;      // with this time, directly before it in its file
     bool continues_file = false;         // it has grown, so its rows are no copies of earlier ones
     bool is_event = false;               // a message that is another reading, even if it equals the previous one
+    // The row that follows it in its file with so many between them, if that has been read. May be empty.
+    std::function<std::optional<Reading>(std::size_t)> row_below{};
   };
   struct Place {
     std::uint64_t step = 0, shift_ms = 0;  // as in ReadingFacts, but without kFinalStep
@@ -65,6 +73,8 @@ class DistinctTimes {
     std::uint64_t key_after_gap = 0;  // finds a new row whose digits do not directly follow those above it
   };
   std::uint64_t group_key(const Reading& reading, std::uint32_t later_ns = 0) const;
+  std::uint64_t content_key(const Reading& reading) const;
+  bool begins_copy(const Reading& reading, std::uint32_t digits, const TimeEntry& group) const;
   Match match_message(const Reading& reading, const TimeEntry& group) const;
   Match match_row(const Reading& reading, std::uint64_t row, const std::optional<TimeEntry>& above,
                   TimeEntry& group) const;
@@ -73,6 +83,7 @@ class DistinctTimes {
 
   Memory memory_;
   std::int64_t taken_from_ms_ = 0, taken_until_ms_ = -1;  // none between these is free
+  std::optional<std::uint64_t> copying_file_;             // of the previous row, if that had come before
 };
 
 }  // namespace holdfast

@@ -22,10 +22,12 @@ class PointKeys {
   struct Values {
     std::string series{};  // empty unless a field or header names the measurement or a tag
     std::optional<PointKeyTime> time{};
+    // If the subject is no tag: what remains of it in the series. Subjects with the same text share their series.
+    std::optional<std::string> rest_of_subject{};
   };
 
   virtual ~PointKeys() = default;
-  // Both are empty if the message does not become a point. `site` accepts it.
+  // All are empty if the message does not become a point. `site` accepts it.
   virtual Values values_of(const Envelope& message, std::string_view site) const = 0;
 };
 

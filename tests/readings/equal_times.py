@@ -218,6 +218,34 @@ def overlapping_exports(site: Site, size: int) -> tuple[int, int]:
     return site.points(), 30
 
 
+@case
+def files_that_begin_with_an_earlier_sale(site: Site, size: int) -> tuple[int, int]:
+    site.watch(f'ready = "renamed"\nloggers = "one"\n{CSV}')
+    for name, sales in enumerate(((1, 2, 3), (2, 4), (1, 3), (1,))):
+        site.append(f"{name}.csv", ((TODAY, n) for n in sales))
+        site.sync()
+    return site.points(), 8
+
+
+@case
+def long_exports_with_point_time(site: Site, size: int) -> tuple[int, int]:
+    site.watch('ready = "renamed"\nloggers = "one"\nsplit = "csv"\nown_time = "ignored"', POINT_TIME)
+    for first in (0, 101):
+        site.append(f"{first}.csv", ((f"{TODAY} 10:{n // 180:02}:{n // 3 % 60:02}", n) for n in range(first, 1500)))
+        site.sync()
+    return site.points(), 1500
+
+
+@case
+def subjects_of_one_series(site: Site, size: int) -> tuple[int, int]:
+    """The third message is a repeat. Times with microseconds have no checksum."""
+    site.listen(OWN_TIME, 'point = { tags = { site = "site" } }')
+    for stamp in (STUCK_CLOCK, STUCK_CLOCK * 1_000_000 + 7):
+        for topic in ("m/a", "m/b", "m/a"):
+            site.publish([{"ts": stamp, "n": 1}], topic)
+    return site.points(), 4
+
+
 def processor_time_of_files(site: Site, dates: int) -> float:
     """In seconds, for a `sync` of 20 files with 1,000 rows each."""
     site.watch(f'ready = "renamed"\n{CSV}')

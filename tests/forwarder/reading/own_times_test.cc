@@ -161,7 +161,13 @@ class DistinctReadings : public testing::Test {
   }
   // Adds the digits of rows whose payloads are the letters of `rows`.
   void read_file(std::uint64_t file, std::string_view rows) {
-    for (const char row : rows) points.insert(place({&row, 1}, file).digits);
+    next.row_below = [&](std::size_t between) -> std::optional<DistinctTimes::Reading> {
+      if (between + 1 >= rows.size()) return std::nullopt;
+      return DistinctTimes::Reading{
+          .series = next.series, .time_ns = next.time_ns, .payload = as_bytes(rows.substr(between + 1, 1))};
+    };
+    for (; !rows.empty(); rows.remove_prefix(1)) points.insert(place(rows.substr(0, 1), file).digits);
+    next.row_below = nullptr;
   }
   // tests/appliance/intake/saved_times_test.cc has the restarts that keep it.
   void lose_memory() { times_ = {}; }
@@ -195,7 +201,14 @@ TEST_F(DistinctReadings, RowsWithOneTime_AllDiffer_AndAnotherExportIsTheSame) {
     const auto read_export = [&](std::uint64_t file) {
       std::vector<Placed> rows;
       rows.reserve(kRows);
+      std::string below;
+      next.row_below = [&](std::size_t between) {
+        below = std::to_string((rows.size() + 1 + between) / 2);
+        return DistinctTimes::Reading{
+            .series = next.series, .time_ns = next.time_ns, .is_exact = is_exact, .payload = as_bytes(below)};
+      };
       for (std::size_t row = 0; row < kRows; ++row) rows.push_back(place(std::to_string(row / 2), file, is_exact));
+      next.row_below = nullptr;
       return rows;
     };
     lose_memory();
@@ -243,6 +256,28 @@ TEST_F(DistinctReadings, ExportThatBeginsInsideAnother_AddsOnlyItsNewRows) {
   read_file(3, "hijk");
   read_file(4, "abcdefghijk");
   EXPECT_EQ(points.size(), 11U);
+}
+
+TEST_F(DistinctReadings, FirstRowsThatEqualEarlierOnes_AreNew_UnlessTheyRepeatTheRestOfThatFile) {
+  for (const std::string_view second : {"a", "c", "d", "ax", "bx", "dx", "ac", "abx", "bcx"}) {
+    lose_memory();
+    points.clear();
+    read_file(1, "abcd");
+    read_file(2, second);
+    EXPECT_EQ(points.size(), 4 + second.size()) << second;
+  }
+}
+
+TEST_F(DistinctReadings, ExportWithACorrectedRow_RepeatsNoneAboveIt) {
+  read_file(1, "abcdefghij");
+  read_file(2, "abcdefghiX");
+  EXPECT_EQ(points.size(), 11U);
+}
+
+TEST_F(DistinctReadings, OnlyRowOfATime_IsTheSameInAnotherExport) {
+  read_file(1, "a");
+  read_file(2, "a");
+  EXPECT_EQ(points.size(), 1U);
 }
 
 TEST_F(DistinctReadings, FilesThatDivideADaysEqualRows_KeepThemAll) {
