@@ -26,6 +26,7 @@ Json survey_entry(const SourceConfig& source, const Result<SourceBacklog>& resul
   Json entry = Json::Fields{{"name", source.name}, {"reachable", is_reachable}};
   if (!result) {
     entry.set("text", result.error().text);
+    if (result.error().kind == ErrorKind::not_found) entry.set("absent", true);
   } else if (const std::optional<std::uint64_t> count = result->count) {
     entry.set("waiting", *count);
     entry.set("text", fmt::format("{}{} waiting at {}", result->is_upper_bound ? "up to " : "",

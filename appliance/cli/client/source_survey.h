@@ -11,8 +11,9 @@ namespace holdfast {
 // For a command whose main job is another.
 inline constexpr Nanoseconds kBriefSurvey = std::chrono::seconds(2);
 
-// One object for each source that is no listener: `name`, `reachable`, `text`, and `waiting` if that is known. A source
-// that takes longer than `limit` is unreachable. Its thread is left behind, and would block a later change of user.
+// One object for each source that is no listener: `name`, `reachable`, `text`, `waiting` if that is known, and `absent`
+// if its input does not exist. A source that takes longer than `limit` is unreachable. Its thread is left behind, and
+// would block a later change of user.
 Json survey_sources(const Config& config, Nanoseconds limit);
 
 // Whether an entry of a survey has, or may have, something waiting.

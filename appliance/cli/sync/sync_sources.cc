@@ -17,7 +17,8 @@ constexpr Nanoseconds kLateSourceLimit = std::chrono::seconds(5);
 }  // namespace
 
 bool SyncSources::TrackedSource::is_excused(Nanoseconds now) const {
-  return !is_server && state == State::unreachable && !was_reached && now - since >= kSourceResponseLimit;
+  return may_be_absent && state == State::unreachable && !text.empty() && !was_reached &&
+         now - since >= kSourceResponseLimit;
 }
 
 bool SyncSources::note(const SyncBacklog& backlog, Nanoseconds now, Nanoseconds time_left,
@@ -41,7 +42,7 @@ bool SyncSources::note(const SyncBacklog& backlog, Nanoseconds now, Nanoseconds 
     const bool is_given_up = is_too_late && now - source.since >= kLateSourceLimit;
     may_have_committed = may_have_committed || (is_active && !is_given_up) || state != source.state;
     source.state = state;
-    source.is_server = listed.is_server;
+    source.may_be_absent = !listed.is_server;
     source.is_too_late = is_too_late;
     source.text = asked_ ? listed.text : "";
     source.found_loss = asked_ && listed.found_loss;
@@ -52,11 +53,11 @@ bool SyncSources::note(const SyncBacklog& backlog, Nanoseconds now, Nanoseconds 
   return may_have_committed;
 }
 
-void SyncSources::note_survey(const Json& entry, bool is_server) {
+void SyncSources::note_survey(const Json& entry, bool is_absent_directory) {
   noted_at_ = kSourceResponseLimit;  // a survey has made its own attempt
   sources_[entry["name"].text()] = entry["reachable"].flag()
                                        ? TrackedSource{State::done, ""}
-                                       : TrackedSource{State::unreachable, entry["text"].text(), is_server};
+                                       : TrackedSource{State::unreachable, entry["text"].text(), is_absent_directory};
 }
 
 bool SyncSources::must_ask() const {

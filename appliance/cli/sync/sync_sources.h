@@ -20,7 +20,7 @@ class SyncSources {
   // With `only_target`, a gateway source counts only if it uses that target.
   bool note(const SyncBacklog& backlog, Nanoseconds now, Nanoseconds time_left, const std::string& only_target = {});
   // Instead of note(), for each entry of a survey (source_survey.h) if no source is started.
-  void note_survey(const Json& entry, bool is_server);
+  void note_survey(const Json& entry, bool is_absent_directory);
 
   // Whether to send `source catch-up`. Until it has succeeded, the responses are about an earlier sync.
   bool must_ask() const;
@@ -38,7 +38,7 @@ class SyncSources {
   struct TrackedSource {
     std::optional<State> state;  // empty before its first response
     std::string text;
-    bool is_server = false;
+    bool may_be_absent = false;
     Nanoseconds since{0};  // in this state
     bool was_reached = false;
     std::optional<Nanoseconds> lost_at{};  // a new connection that reads nothing does not end the loss
@@ -48,7 +48,8 @@ class SyncSources {
 
     // The wait for a join is a wait for its target.
     bool has_committed_all() const { return state == State::done || awaited_join != 0; }
-    // A card may be absent, but a server keeps its messages. The error must last, because it may be an old one.
+    // A card may be absent, but a server keeps its messages. A directory that has reported no cause may hang.
+    // The error must last, because it may be an old one.
     bool is_excused(Nanoseconds now) const;
   };
 

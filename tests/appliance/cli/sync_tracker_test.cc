@@ -178,6 +178,9 @@ TEST_F(Sync, AbsentDirectory_FailsItOnlyIfItWasLostMeanwhile) {
   note_source("unreachable", 0s);
   EXPECT_FALSE(tracker->finished() || delivered());
   note_source("unreachable", 5s);
+  EXPECT_TRUE(tracker->finished() && !delivered()) << "it hangs";
+  sources = {Json::Fields{{"name", "in"}, {"state", "unreachable"}, {"text", "no such directory"}}};
+  note(5s);
   EXPECT_TRUE(tracker->finished() && delivered());
   note_source("reading", 6s);
   note_source("unreachable", 7s);

@@ -368,8 +368,8 @@ TEST(SourceTypes, S3_EachHangsAlone_AndContinuesAfterwards) {
     other.send({"first"});
     EXPECT_TRUE(device.reloads());
     other.send({"second"});
-    // Messages may wait at a server that the source cannot ask.
-    const int sync_code = device.producer->keys().starts_with("url") ? 75 : 0;
+    // Messages may wait at a server or in a directory that the source cannot ask.
+    const int sync_code = device.producer->keys().starts_with("listen") ? 0 : 75;
     EXPECT_TRUE(exits_saying(device.sync(), sync_code, ""));
     EXPECT_EQ(device.endpoint.count(), 2);
     EXPECT_TRUE(eventually([&] { return has_alert(box, "source_hung"); }, kPatience, std::chrono::milliseconds(500)));

@@ -181,7 +181,7 @@ void FollowSource::hold(const std::string& directory, const Error& error) {
   const char* remedy = "check its disk";
   if (error.kind == ErrorKind::not_found) remedy = "create the directory or mount its disk";
   if (error.kind == ErrorKind::invalid) remedy = "it must be a directory, not a link, that the service's user may read";
-  const bool needs_operator = error.kind == ErrorKind::invalid || directory != options_.directory;
+  const bool needs_operator = error.kind != ErrorKind::not_found || directory != options_.directory;
   hold_ = CatchUp{needs_operator ? CatchUp::State::blocked : CatchUp::State::unreachable,
                   fmt::format("cannot use {}: {}; {}", directory, printable_path(error.text), remedy)};
   retry_at_ = clock_.monotonic() + kShortestScanPause;
