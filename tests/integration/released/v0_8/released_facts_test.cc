@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <filesystem>
+#include <fstream>
 #include <mutex>
 #include <set>
 #include <sstream>
@@ -167,6 +168,49 @@ TEST_P(ReleasedFacts, OrderHeaderInAHubsSpool_Applies) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Releases, ReleasedFacts, testing::Values("0.8.0"));
+
+class ReleasedDigits : public ReleasedFacts {
+ protected:
+  void SetUp() override {
+    ASSERT_NO_FATAL_FAILURE(unpack("digits"));
+    set_clock(std::chrono::minutes(10));
+  }
+
+  // As tests/fixtures/make_digits.sh does. One reading and four rows are repeats.
+  void expect_groups_to_continue(const std::string& end) {
+    const int port = free_port();
+    replace("state", "state-" + end);
+    std::filesystem::create_directory(path("drop"));
+    std::ofstream rows(path("drop/second.csv"));
+    rows << "at,n\n";
+    for (const int number : {1, 2, 2, 3, 4}) rows << "2026-03-01," << number << '\n';
+    rows.close();
+    const std::string sources = fmt::format(
+        "[[source]]\nname = 'in'\ntype = 'http'\nlisten = '127.0.0.1:{}'\ntime = 'field:at'\n"
+        "[[source]]\nname = 'till'\ntype = 'directory'\ndirectory = '{}'\nready = 'renamed'\nloggers = 'one'\n"
+        "split = 'csv'\ncsv = {{ time = 'at', time_zone = 'UTC' }}\n",
+        port, path("drop"));
+    box.configure({sources + points_target(), kFixtureJournal});
+    ASSERT_NO_FATAL_FAILURE(start_staged());
+    ASSERT_TRUE(eventually([&] { return web_request(port, "/").status != 0; }));
+    for (const int number : {3, 4}) {
+      const std::string body = fmt::format(R"({{"at":"2026-03-01T10:00:00Z","n":{}}})", number);
+      ASSERT_EQ(run_program({"curl", "-sSf", "-d", body, fmt::format("http://127.0.0.1:{}/live", port)}).code, 0);
+    }
+    staged({"sync"});
+    expect_points_as_written("points-" + end, 14);
+  }
+};
+
+TEST_P(ReleasedDigits, AfterAStop_GroupsContinue) {
+  expect_groups_to_continue("stop");
+}
+
+TEST_P(ReleasedDigits, AfterACrash_GroupsSkipDigits) {
+  expect_groups_to_continue("crash");
+}
+
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedDigits, testing::Values("0.9.0"));
 
 }  // namespace
 }  // namespace holdfast
