@@ -237,7 +237,7 @@ void Intake::receive(std::vector<Incoming> pulled) {
       arrivals_.push_back(make_relayed_arrival(rules_, router, std::move(one.envelope), one.key, one.priority));
       if (one.copy_route) arrivals_.back().route = *one.copy_route;
     } else {
-      marker_.mark(rules_.readings, rules_.site, one);
+      marker_.mark(rules_.readings, rules_.site, one, {&one + 1, std::to_address(incoming_.end())});
       arrivals_.push_back(make_arrival(rules_, router, std::move(one.envelope), one.unreadable, one.routed_as));
     }
     arrivals_.back().stamped_at = one.stamped_at;

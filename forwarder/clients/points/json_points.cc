@@ -136,7 +136,7 @@ class JsonPoints final : public PointEncoder, public PointKeys {
 
   Values values_of(const Envelope& message, std::string_view site) const override {
     const bool has_own_time = message.reading.has_own_time || message.reading.lacks_time;
-    if (has_own_time ? !times_.divides_subjects() : !time_key_) return {};
+    if (has_own_time ? !times_.divides_subjects() && has_subject_tag() : !time_key_) return {};
     std::optional<Bytes> payload = query_as_json(message);
     if (!payload && !payload_encoding(message).empty()) payload = decoded_payload(message).value_or(Bytes());
     std::optional<Envelope> decoded;
@@ -152,6 +152,7 @@ class JsonPoints final : public PointEncoder, public PointKeys {
     }
     if (std::string text; time_key_ && append_time_text(values, text) == nullptr)
       found.time = time_key_->read_at_intake(message, text);
+    if (!has_subject_tag()) found.rest_of_subject = rest_of_subject(values);
     return found;
   }
 
@@ -171,6 +172,19 @@ class JsonPoints final : public PointEncoder, public PointKeys {
     append_point_name(tag.text, name, PointName::key);
     tag.text += '=';
     tag_names_.push_back(name);
+  }
+
+  bool has_subject_tag() const {
+    return std::ranges::any_of(tags_, [](const Tag& tag) { return tag.source.source == ColumnSource::subject; });
+  }
+
+  std::string rest_of_subject(PointValues& values) const {
+    std::string text;
+    if (measurement_ && !varies_within_subject(*measurement_)) append_measurement(values, text);
+    for (const Tag& tag : tags_) {
+      if (!varies_within_subject(tag.source)) text.append(tag.text).append(values.get(tag.source));
+    }
+    return text;
   }
 
   void append_measurement(PointValues& values, std::string& point) const {

@@ -184,7 +184,7 @@ void DirectorySource::maintain() {
   if (scanner_.is_scanning() || clock_.monotonic() >= scanner_.next_scan()) {
     const Result<void> scanned = scan();
     scan_error_ = scanned ? "" : hold_text(scanned.error());
-    is_scan_refused_ = !scanned && scanned.error().kind == ErrorKind::invalid;
+    is_scan_refused_ = !scanned && scanned.error().kind != ErrorKind::not_found;
     if (!scanned) {
       if (scanned.error().kind == ErrorKind::not_found) writers_->note_absent();
       scanner_.reset();

@@ -74,7 +74,7 @@ class DirectorySource final : public PolledSource {
   std::optional<RootIdentity> root_without_claims_;  // with `keep_files`: it has none that are unsent
   std::optional<Alert> absent_transfer_alert_;
   std::string scan_error_, claim_error_;
-  bool is_scan_refused_ = false;  // the directory responds, but its permissions or its type are wrong
+  bool is_scan_refused_ = false;  // the directory is not absent, but it fails or may not be read
   Nanoseconds retry_claims_at_ = Nanoseconds::min(), line_alert_until_ = Nanoseconds::min();
   std::uint64_t next_receipt_ = 0, pulled_ = 0, acknowledged_ = 0;
   bool catches_up_ = false;
