@@ -13,7 +13,8 @@ constexpr std::uint64_t kHasEqualRows = 1;  // the owner of such a group's entry
 constexpr std::size_t kRowsThatProveACopy = 8;
 
 // The types of digests. They are a part of the saved format.
-constexpr std::uint8_t kGroupKey = 1, kMillisecondKey = 2, kSensorKey = 3, kFileKey = 4, kRowKey = 5, kLaterRowKey = 6;
+constexpr std::uint8_t kGroupKey = 1, kMillisecondKey = 2, kSensorKey = 3, kFileKey = 4, kRowKey = 5, kLaterRowKey = 6,
+                       kLatestTimeKey = 7, kEarlierMessageKey = 8;
 
 std::uint32_t first_own_digits(bool is_exact, ByteView payload) {
   return is_exact ? 0 : crc32c(payload) % kChecksumRange;
@@ -79,10 +80,25 @@ DistinctTimes::Place DistinctTimes::place(const Reading& reading) {
   return {(entry.digits + kRange - first) % kRange, entry.extra};
 }
 
-DistinctTimes::Match DistinctTimes::match_message(const Reading& reading, const TimeEntry& group) const {
+// P3. While a sensor stays at one time, ON, OFF and ON are three readings. If it returns to that time, it resends.
+DistinctTimes::Match DistinctTimes::match_message(const Reading& reading, const TimeEntry& group) {
+  TimeTable& table = memory_.table;
   const TimeEntry fresh{.key = memory_.digest(kSensorKey, group.key, reading.sensor), .owner = content_key(reading)};
-  const std::optional<TimeEntry> previous = memory_.table.find(fresh.key);
-  return previous && previous->owner == fresh.owner && !reading.is_event ? Match{*previous, true} : Match{fresh};
+  const std::optional<TimeEntry> previous = table.find(fresh.key);
+  const std::uint64_t latest_key = memory_.digest(kLatestTimeKey, reading.series, reading.sensor);
+  const std::optional<TimeEntry> latest = table.find(latest_key);
+  const bool has_returned = previous && latest && (latest->owner != group.key || latest->extra != 0);
+  table.put({.key = latest_key, .owner = group.key, .extra = has_returned ? 1U : 0U});
+  if (!previous) return {fresh};
+  const auto earlier_key = [&](std::uint64_t content) {
+    return memory_.digest(kEarlierMessageKey, fresh.key, content);
+  };
+  const std::optional<TimeEntry> equal = previous->owner == fresh.owner ? previous
+                                         : has_returned                 ? table.find(earlier_key(fresh.owner))
+                                                                        : std::nullopt;
+  if (equal && !reading.is_event) return {*equal, true};
+  table.put({earlier_key(previous->owner), 0, previous->digits, previous->extra});
+  return {fresh};
 }
 
 // P3. The row equals the one with these digits, and is its file's first in the group. A second sale can look the same.

@@ -75,7 +75,7 @@ class DistinctTimes {
   std::uint64_t group_key(const Reading& reading, std::uint32_t later_ns = 0) const;
   std::uint64_t content_key(const Reading& reading) const;
   bool begins_copy(const Reading& reading, std::uint32_t digits, const TimeEntry& group) const;
-  Match match_message(const Reading& reading, const TimeEntry& group) const;
+  Match match_message(const Reading& reading, const TimeEntry& group);
   Match match_row(const Reading& reading, std::uint64_t row, const std::optional<TimeEntry>& above,
                   TimeEntry& group) const;
   std::uint32_t next_digits(const Reading& reading, const TimeEntry& group);

@@ -195,6 +195,21 @@ TEST_F(DistinctReadings, MessagesWithOneTime_KeepTheirOrder_AndARepeatIsTheSame)
   EXPECT_EQ(place("ON"), first);
 }
 
+TEST_F(DistinctReadings, ResentMessagesOfSeveralTimes_KeepTheirPoints) {
+  const auto send_all = [&] {
+    std::vector<Placed> all;
+    for (const std::int64_t minute : {0, 1, 2}) {
+      next.time_ns = kReceived + (minute * 60'000'000'000);
+      for (const char* payload : {"temp", "hum", "wind"}) all.push_back(place(payload));
+    }
+    return all;
+  };
+  const std::vector<Placed> first = send_all();
+  EXPECT_TRUE(send_all() == first);
+  EXPECT_TRUE(send_all() == first);
+  EXPECT_GT(place("rain").digits, first.back().digits);
+}
+
 TEST_F(DistinctReadings, RowsWithOneTime_AllDiffer_AndAnotherExportIsTheSame) {
   constexpr std::size_t kRows = 3000;  // some of their checksums give the same digits
   for (const bool is_exact : {false, true}) {
