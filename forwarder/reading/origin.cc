@@ -49,9 +49,19 @@ std::optional<std::string> file_of(const Envelope& envelope) {
   return decoded_if_text(path.substr(1));
 }
 
+std::vector<OriginLabel> logger_labels(const Envelope& envelope) {
+  std::vector<OriginLabel> labels;
+  std::optional<std::string> file = envelope.reading.names_file ? file_of(envelope) : std::nullopt;
+  if (!file) return labels;
+  labels.push_back({"file", *std::move(file)});
+  if (const std::string_view logger = find_header(envelope, kLoggerHeader).value_or(""); !logger.empty())
+    labels.push_back({"logger", decoded_if_text(logger)});
+  return labels;
+}
+
 std::vector<OriginLabel> origin_labels(const Envelope& envelope) {
   if (!envelope.reading.is_marked || envelope.headers.empty()) return {};
-  if (auto file = envelope.reading.names_file ? file_of(envelope) : std::nullopt) return {{"file", *std::move(file)}};
+  if (std::vector<OriginLabel> labels = logger_labels(envelope); !labels.empty()) return labels;
   return labels_of_query(reading_query(envelope));
 }
 

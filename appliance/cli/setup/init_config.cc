@@ -7,6 +7,7 @@
 
 #include "appliance/base/quoting.h"
 #include "appliance/cli/setup/init_notify.h"
+#include "appliance/intake/rows/logger_title.h"
 #include "forwarder/bundle/claim.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/base/ascii.h"
@@ -269,13 +270,26 @@ void write_point_keys(const InitPlan& plan, ConfigWriter& out) {
             "a JSON message's own time");
 }
 
+// The source's only subject, or else that of ThingsBoard's own clients.
+std::string plain_subject(const InitPlan& plan) {
+  const std::vector<std::string> subjects = plan.source_subjects();
+  const bool has_one = subjects.size() == 1 && subjects.front().find_first_of("*>") == std::string::npos;
+  return has_one ? subjects.front() : "v1.devices.me.telemetry";
+}
+
 void write_preset_target(const Preset& preset, const InitPlan& plan, const ServerUrl& url, ConfigWriter& out) {
   out.line(fmt::format("\n# {}", preset.target_comment));
   out.begin("[[target]]", plan.target_name(), plan.delivers_to_mqtt() ? "mqtt" : "http");
   write_server(target_client(plan, url), out);
   if (!plan.default_path.empty()) out.set("default_path", plan.default_path, "for all but the clients' own writes");
-  for (const PresetKey& key : preset.target_keys)
-    out.entry(plan.is_gateway && key.at_gateway != nullptr ? key.at_gateway : key.assignment, key.comment);
+  for (const PresetKey& key : preset.target_keys) {
+    std::string assignment = plan.is_gateway && key.at_gateway != nullptr ? key.at_gateway : key.assignment;
+    if (assignment.starts_with("add_time = ")) {
+      out.line("# Except on plain_subject, a value is named after its topic, like barn/climate/temp.");
+      assignment.insert(assignment.rfind(" }"), ", plain_subject = " + config_string(plain_subject(plan)));
+    }
+    out.entry(assignment, key.comment);
+  }
   write_point_keys(plan, out);
   if (plan.passes_on_logins) out.entry("relay = true", "send the client's login, unless one is set here");
 }
@@ -410,6 +424,9 @@ std::vector<PlannedColumn> columns_for_repairs(const InitPlan& plan) {
   if (plan.inputs.has_csv && columns.empty()) add_own_column(plan, "other_fields", "other_fields", columns);
   add_own_column(plan, "record_key", "key", columns);
   add_own_column(plan, "query", "query", columns);
+  if (const std::optional<CsvOptions>& csv = plan.sample.format.csv;
+      plan.inputs.names_files && csv && !csv->logger.empty() && !ignores_titles(csv->logger))
+    add_own_column(plan, "logger", "header:Holdfast-Logger", columns);
   if (plan.is_gateway) add_own_column(plan, "file", "file", columns);  // a hub does not know its devices' sources
   return columns;
 }
@@ -512,6 +529,7 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     out.set("layout", "subject", R"(pump.7 goes to pump/7/; or "flat", "date", "path" (original file names))");
     out.entry("keep_case = true", "Pump.7 goes to Pump/7/, unless the file system ignores case");
     if (plan.inputs.has_http || plan.is_gateway) out.entry("keep_query = true", "POST /pump?id=7 goes to pump/id=7/");
+    out.entry("keep_origin = true", "with several loggers, the rows of north.csv go to file=north.csv/");
     if (plan.is_gateway) write_keep_file_names(out);
   } else if (plan.preset != nullptr) {
     write_preset_target(*plan.preset, plan, *plan.to, out);

@@ -48,7 +48,8 @@ Result<void> plan_target_options(const InitOptions& options, InitPlan& plan) {
   plan.sends_batches = true;
   if (is_http) return plan_http_batches(*options.batch, plan);
   if (plan.is_gateway && !plan.takes_custody) return bad_batch("needs a gateway with a spool, in which records gather");
-  plan.omitted_target_keys = {"format", "#format", "layout", "#layout", "keep_case", "keep_query", "keep_file_names"};
+  plan.omitted_target_keys = {"format",    "#format",    "layout",      "#layout",
+                              "keep_case", "keep_query", "keep_origin", "keep_file_names"};
   plan.further_target_lines +=
       fmt::format("{:<34}  # compressed lines of JSON, in a folder for each day\n", R"(format = "batches")");
   if (*options.batch != 0) plan.further_target_lines += fmt::format("batch = {}\n", *options.batch);

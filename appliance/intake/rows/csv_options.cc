@@ -3,6 +3,7 @@
 #include <set>
 #include <string_view>
 
+#include "appliance/intake/rows/logger_title.h"
 #include "crypto/text.h"
 #include "forwarder/settings/config_table.h"
 #include "spool/base/ascii.h"
@@ -50,6 +51,8 @@ void read_csv_keys(ConfigTable& in, CsvOptions& options) {
   options.header_line = line("header_line", 0);
   options.data_line = line("data_line", 1);
   in.texts("names", options.names, csv_name_rule, "is empty; list the columns, or remove the key", kMaxCsvColumns);
+  in.texts("logger", options.logger, logger_pattern_rule, R"(is empty; if no title names the logger, write "")",
+           kMostLoggerPatterns);
   in.texts("missing", options.missing, any_text_rule, nullptr);
   for (std::string& text : options.missing) text = std::string(trim_blanks(text));
 }

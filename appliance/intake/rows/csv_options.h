@@ -23,6 +23,7 @@ struct CsvOptions {
   std::vector<std::string> names;          // replace the header's names
   std::vector<std::string> missing;        // cells that mean "no value"
   RowTimeOptions time;
+  std::vector<std::string> logger{};  // patterns for logger_in_titles()
   // Keys of the source itself.
   Charset encoding{};
   bool needs_line_ending = false;

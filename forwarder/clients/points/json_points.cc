@@ -52,6 +52,16 @@ const char* point_measurement_rule(std::string_view value) {
                                                     : R"(must be a name, or a source like "{2}" or "field:type")";
 }
 
+const char* label_form_rule(std::string_view value) {
+  return value == "tag" || value == "renamed" || value == "field" ? nullptr : R"(must be "tag", "renamed" or "field")";
+}
+
+bool has_number_named(const Reading& reading, const std::string& name) {
+  const auto field = reading.payload.get().locate({name, {name}});
+  const auto* found = std::get_if<JsonField>(&field);
+  return found != nullptr && found->type == JsonType::number;
+}
+
 bool varies_within_subject(const ValueSource& source) {
   return source.source == ColumnSource::field || source.source == ColumnSource::header;
 }
@@ -87,6 +97,7 @@ class JsonPoints final : public PointEncoder, public PointKeys {
       in.text("measurement", measurement_name_, point_measurement_rule);
       if (in.has("tags")) tags.clear();
       in.pairs("tags", tags, point_tag_name_rule, point_tag_rule);
+      in.pairs("labels", label_forms_, any_text_rule, label_form_rule);
       read_time(in);
     };
     if (target.has("point") && !target.inner("point", read))
@@ -103,6 +114,10 @@ class JsonPoints final : public PointEncoder, public PointKeys {
         std::ranges::any_of(tags_, varies_within_subject, &Tag::source))
       times_.note_divided_subjects();
     std::ranges::sort(tags_, {}, &Tag::text);  // as InfluxDB stores them
+    avoided_names_ = tag_names_;
+    for (const auto& [name, form] : label_forms_) {
+      if (form != "field") avoided_names_.push_back(form == "tag" ? name : name + '_');
+    }
   }
 
   bool reads_time() const override { return !time_.empty(); }
@@ -119,12 +134,13 @@ class JsonPoints final : public PointEncoder, public PointKeys {
     if (measurement_ && point.empty())
       return rejected(Reason::field_missing, "the point has no measurement: " + values.explain_missing(*measurement_));
     append_tags(values, point);
-    const std::vector<std::string> with_origin = append_origin(reading, point);
+    const AddedLabels labels = append_origin(reading, point);
     auto time = time_key_ ? read_time_of(*time_key_, *delivery.record, values, point)
                           : times_.of_record(*delivery.record, point);
     point.push_back(' ');
-    const PointFieldRules rules{with_origin.empty() ? tag_names_ : with_origin, values.used_fields()};
+    const PointFieldRules rules{labels.names.empty() ? avoided_names_ : labels.names, values.used_fields()};
     if (auto rejection = append_point_fields(point, reading, rules)) return rejection;
+    point += labels.fields;
     if (auto* failure = std::get_if<Outcome>(&time)) return std::move(*failure);
     std::array<char, 22> end{' '};
     char* const last = std::to_chars(end.data() + 1, end.data() + end.size() - 1, std::get<std::int64_t>(time)).ptr;
@@ -199,26 +215,39 @@ class JsonPoints final : public PointEncoder, public PointKeys {
     }
   }
 
-  // Returns the names of all tags if it has added some.
-  std::vector<std::string> append_origin(const Reading& reading, std::string& point) const {
+  // What the record's labels add to a point, besides its tags.
+  struct AddedLabels {
+    std::vector<std::string> names;  // which the payload's fields must avoid; empty if it has no labels
+    std::string fields;              // each after a comma
+  };
+
+  AddedLabels append_origin(const Reading& reading, std::string& point) const {
     const Envelope& envelope = reading.envelope;
-    if (envelope.reading.names_file && std::ranges::any_of(tags_, &Tag::is_file)) return {};
     std::vector<OriginLabel> labels = origin_labels(envelope);
     if (labels.empty()) return {};
-    std::vector<std::string> names = tag_names_;
+    if (envelope.reading.names_file && std::ranges::any_of(tags_, &Tag::is_file)) labels.erase(labels.begin());
+    AddedLabels added{tag_names_, ""};
     for (auto& [name, value] : labels) {
-      // A number keeps its name, so a parameter gives way to it.
-      if (!envelope.reading.names_file) {
-        const auto field = reading.payload.get().locate({name, {name}});
-        if (const auto* found = std::get_if<JsonField>(&field); found != nullptr && found->type == JsonType::number)
-          name += '_';
+      const auto stated = std::ranges::find(label_forms_, name, &ConfigTable::Pairs::value_type::first);
+      const std::string_view form = stated == label_forms_.end() ? std::string_view() : stated->second;
+      // A number keeps its name, so a label gives way to it. The tag `file` has always had precedence.
+      const bool may_yield = form.empty() && (!envelope.reading.names_file || name != "file");
+      if (form == "renamed" || (may_yield && has_number_named(reading, name))) name += '_';
+      const char* const suffix = form == "field" ? "_str" : "";
+      while (is_reserved_point_key(name) || std::ranges::count(added.names, name + suffix) > 0) name += '_';
+      name += suffix;
+      if (form == "field") {
+        append_point_name(added.fields.append(1, ','), name, PointName::field);
+        append_point_string(added.fields.append("=\""), value);
+        added.fields += '"';
+      } else {
+        append_point_name(point.append(1, ','), name, PointName::key);
+        append_point_name(point.append(1, '='), value, PointName::key);
       }
-      while (is_reserved_point_key(name) || std::ranges::count(names, name) > 0) name += '_';
-      append_point_name(point.append(1, ','), name, PointName::key);
-      append_point_name(point.append(1, '='), value, PointName::key);
-      names.push_back(std::move(name));
+      added.names.push_back(std::move(name));
     }
-    return names;
+    added.names.insert(added.names.end(), avoided_names_.begin(), avoided_names_.end());
+    return added;
   }
 
   void read_time(ConfigTable& in) {
@@ -255,6 +284,9 @@ class JsonPoints final : public PointEncoder, public PointKeys {
   std::optional<PointTimeKey> time_key_;
   SeriesTimes times_;
   std::vector<std::string> tag_names_;
+  ConfigTable::Pairs label_forms_;
+  // By the fields of every point, because InfluxDB 3 allows a name as either a tag or a field of a table.
+  std::vector<std::string> avoided_names_;
 };
 
 }  // namespace

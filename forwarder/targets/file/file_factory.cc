@@ -102,6 +102,8 @@ FileTargetFactory::FileTargetFactory(ConfigTable& in, const TargetContext& conte
   in.flag("keep_case", options_.keep_case);
   in.flag("keep_query", options_.keep_query);
   options_.keep_query &= options_.layout == FileLayout::subject;
+  in.flag("keep_origin", options_.keep_origin);
+  options_.keep_origin &= options_.layout == FileLayout::subject;
   in.flag("keep_file_names", options_.keep_file_names);
   if (options_.keep_file_names && format != Format::raw)
     in.complain("keep_file_names", "requires format = \"raw\"", "format");

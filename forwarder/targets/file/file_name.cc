@@ -6,6 +6,7 @@
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/producer_request.h"
+#include "forwarder/reading/origin.h"
 
 namespace holdfast {
 namespace {
@@ -66,6 +67,20 @@ std::string query_directory(const Envelope& envelope) {
   };
   const std::string name = hex_escaped(query, '%', is_plain, "0123456789abcdef");
   return name.size() <= kMaxName ? name : std::string();
+}
+
+std::string logger_directories(const Envelope& envelope, bool keep_case) {
+  constexpr std::size_t kKeptBytes = 160, kDigestBytes = 16;
+  std::string path;
+  for (const auto& [label, value] : logger_labels(envelope)) {
+    std::string name = label + kDirectoryMark + escape(value, '%', keep_case);
+    if (name.size() > kMaxName) {
+      const auto digest = sha256(as_bytes(value));
+      name = name.substr(0, kKeptBytes) + '~' + to_hex(ByteView(digest).first(kDigestBytes));
+    }
+    path += '/' + name;
+  }
+  return path;
 }
 
 std::string record_file_name(std::string_view wire_key, std::string_view suffix) {

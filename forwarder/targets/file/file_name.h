@@ -38,6 +38,10 @@ std::string record_directory(FileLayout layout, const Envelope& envelope, bool k
 // has an equals sign, so that it is no record's name. Empty if there is no query, or the name would be too long.
 std::string query_directory(const Envelope& envelope);
 
+// A directory for each of the record's logger_labels(), after a slash, such as "/file=north.csv/logger=1042". A value
+// is written as a key is. If that is too long, its end is replaced with a tilde and a digest.
+std::string logger_directories(const Envelope& envelope, bool keep_case);
+
 std::string record_file_name(std::string_view wire_key, std::string_view suffix);
 
 // Of a file that is being written, by the writer of that name, for the n-th record of a window.

@@ -382,7 +382,8 @@ Result<FileTargetOptions> options_for_directory(FileSystem& directory, FileTarge
   }
   const auto depends_on_case = [&](const Delivery& delivery) {
     const Envelope& envelope = delivery.record->envelope;
-    return record_directory(options.layout, envelope, true) != record_directory(options.layout, envelope, false);
+    return record_directory(options.layout, envelope, true) != record_directory(options.layout, envelope, false) ||
+           (options.keep_origin && logger_directories(envelope, true) != logger_directories(envelope, false));
   };
   if (!options.keep_case || std::none_of(records.begin(), records.end(), depends_on_case)) return options;
   const Result<bool> sensitive = is_case_sensitive(directory, options.writer);

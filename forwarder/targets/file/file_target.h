@@ -47,6 +47,7 @@ struct FileTargetOptions {
   NameBytes name_bytes = NameBytes::any;
   bool keep_file_names = false;  // whole files and their pieces get the layout `path`
   bool keep_query = false;  // see query_directory()
+  bool keep_origin = false;  // see logger_directories()
 };
 
 inline bool uses_paths(const FileTargetOptions& options) {

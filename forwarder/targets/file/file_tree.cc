@@ -13,7 +13,9 @@ std::optional<FileDestination> destination_of(const Delivery& delivery, const Fi
   };
   if (!goes_by_path(envelope, options)) {
     const std::string query = options.keep_query ? query_directory(envelope) : "";
-    return by_key(record_directory(options.layout, envelope, options.keep_case) + (query.empty() ? "" : "/") + query);
+    const std::string logger = options.keep_origin ? logger_directories(envelope, options.keep_case) : "";
+    return by_key(record_directory(options.layout, envelope, options.keep_case) + logger + (query.empty() ? "" : "/") +
+                  query);
   }
   if (joins_pieces(options) && is_piece(envelope)) {
     const auto transfer = transfer_of(delivery, options.site);

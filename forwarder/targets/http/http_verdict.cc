@@ -1,5 +1,7 @@
 #include "forwarder/targets/http/http_verdict.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "forwarder/clients/http/http_outcome.h"
@@ -25,6 +27,25 @@ Outcome outcome_of_refusal(const HttpResponse& response) {
   if (outcome.kind == OutcomeKind::retry || outcome.kind == OutcomeKind::hold_lane)
     outcome.retry_after = retry_after(response);
   return outcome;
+}
+
+// InfluxDB reports these refusals only as text. Empty for any other body.
+std::string advice_for_label(std::string_view body) {
+  constexpr std::size_t kLongestName = 64;
+  const auto advice = [&](std::string_view error, std::string_view before_name, const char* form) {
+    const std::size_t at = body.find(error), name_at = at == std::string_view::npos ? at : body.find(before_name, at);
+    if (name_at == std::string_view::npos) return std::string();
+    std::string_view name = body.substr(name_at + before_name.size(), kLongestName);
+    name.remove_prefix(std::min(name.size(), name.find_first_not_of("\\\"'")));
+    name = name.substr(0, name.find_first_of("\\\"'"));
+    return fmt::format(R"(if holdfast adds the tag {0}, set point.labels = {{ "{0}" = "{1}" }} on the target. )", name,
+                       form);
+  };
+  if (body.find("expected iox::column_type::tag") != std::string_view::npos)
+    return advice("invalid column type", " for column ", "tag");
+  if (body.find("got iox::column_type::tag") != std::string_view::npos)
+    return advice("invalid column type", " for column ", "renamed");
+  return advice("max-values-per-tag limit exceeded", " tag=", "field");
 }
 
 }  // namespace
@@ -70,6 +91,7 @@ Outcome outcome_of_response(const HttpResponse& response, const HttpExpect& expe
   Outcome outcome =
       named || response.status / 100 == 2 ? outcome_of_success(response, expect) : outcome_of_refusal(response);
   if (!is_accepted(outcome)) outcome.words = words_of_response(response);
+  if (outcome.kind == OutcomeKind::rejected) outcome.words.insert(0, advice_for_label(outcome.words));
   return outcome;
 }
 

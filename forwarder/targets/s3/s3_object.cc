@@ -12,6 +12,7 @@
 #include "forwarder/encoding/stored_method.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/producer_request.h"
+#include "forwarder/reading/origin.h"
 
 namespace holdfast {
 namespace {
@@ -67,6 +68,7 @@ std::vector<Header> metadata_of(const Delivery& delivery, std::string digest, co
   add("accepted-at", format_time(accepted.wall_ns));
   add("clock", accepted.clock_trusted ? "trusted" : "untrusted");
   if (const std::string query = reading_query(envelope); !query.empty()) add("query", encoded(query));
+  for (const auto& [name, value] : logger_labels(envelope)) add(name.c_str(), encoded(value));
   if (const std::string_view method = kept_method(envelope); !method.empty()) add("method", std::string(method));
   if (envelope.payload_omitted) add("payload-omitted", std::to_string(envelope.original_size));
   return headers;

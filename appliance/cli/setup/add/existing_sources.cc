@@ -117,6 +117,7 @@ class SourceCompletion {
     plan.drop_directory = files_.directory;
     plan.split = files_.format.csv ? "csv" : files_.format.splits_lines ? "lines" : "";
     plan.follows = section_.text_of("follow") == "true";
+    plan.loggers = source_.names_files ? "several" : "one";
     plan.time_zone = options.time_zone;
     SamplePlan& sample = plan.sample;
     sample.options.ignores_time = options.sample.ignores_time;

@@ -16,7 +16,7 @@ using FormSection = ConfigDocument::Section;
 
 // `init` chooses these by itself, so the former target's choice counts, also where that is the default.
 constexpr auto kChosenFormKeys = std::to_array<std::string_view>(
-    {"content_type", "format", "keep_case", "keep_file_names", "keep_headers", "keep_retain", "layout"});
+    {"content_type", "format", "keep_case", "keep_file_names", "keep_headers", "keep_origin", "keep_retain", "layout"});
 // Only an option or an edit writes these. `headers` is not among them, because it may hold the former server's key.
 constexpr auto kStatedFormKeys = std::to_array<std::string_view>(
     {"add_time", "batch",       "body",  "bucket",        "compression",    "default_path", "encryption",

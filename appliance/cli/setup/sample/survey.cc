@@ -154,7 +154,9 @@ bool ask_yes_or_no(const Ask& ask, const std::string& question, bool usual) {
 
 Result<void> survey_files(InitPlan& plan, const PresentFiles& present, const Ask& ask) {
   const auto files = survey_rows(plan, present, ask);
-  return files ? Result<void>() : files.error();
+  if (!files) return files.error();
+  settle_logger_title(plan, *files, ask);
+  return {};
 }
 
 Result<void> survey_input(InitPlan& plan, const Ask& ask) {
@@ -169,6 +171,7 @@ Result<void> survey_input(InitPlan& plan, const Ask& ask) {
   HOLDFAST_TRY(add_sample_columns(plan));
   settle_patterns(plan, present, *files, has_backups);
   settle_loggers(plan, *files, ask);
+  settle_logger_title(plan, *files, ask);
   if (!plan.drop_directory.empty()) plan.inputs.names_files = plan.loggers != "one";
   return {};
 }

@@ -19,6 +19,8 @@ Result<void> match_typed_columns(InitPlan& plan);
 Result<void> settle_time_and_zone(InitPlan& plan, const SampledFiles& files, const PresentFiles& read, const Ask& ask);
 void choose_shown_sample(InitPlan& plan, const SampledFiles& files);
 Result<void> add_sample_columns(InitPlan& plan);
+// Adds `csv.logger` for a source that may have several loggers.
+void settle_logger_title(InitPlan& plan, const SampledFiles& files, const Ask& ask);
 void settle_patterns(InitPlan& plan, const PresentFiles& present, const SampledFiles& files, bool has_backups);
 
 // The text may quote a file, so it is escaped for a terminal.

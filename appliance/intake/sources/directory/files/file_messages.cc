@@ -12,6 +12,7 @@
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/encoding/row_remarks.h"
+#include "forwarder/reading/origin.h"
 #include "spool/record/identity.h"
 
 namespace holdfast {
@@ -83,6 +84,7 @@ Result<std::size_t> count_messages(const DirectoryOptions& options, ByteView con
 
 void add_line_headers(Envelope& message, const FileRow& row, std::string id) {
   add_text_header(message, kRemarksHeader, row.remarks);
+  add_text_header(message, kLoggerHeader, row.logger);
   message.headers.reserve(message.headers.size() + 2);
   message.headers.push_back({std::string(kLineHeader), std::to_string(row.line)});
   message.headers.push_back({std::string(kIdempotencyKeyHeader), std::move(id)});
@@ -104,6 +106,7 @@ Result<FileMessages> FileMessages::of(const DirectoryOptions& options, FileOrigi
     const std::string_view rows = content.size() > kCsvStartBytes ? "" : as_text(content).substr(messages.offset_);
     messages.columns_ =
         columns_checksum(messages.csv_->layout()) ^ titles_checksum(options, messages.csv_->titles(), rows);
+    messages.logger_ = logger_name(options, messages.csv_->titles());
   }
   const auto digest = sha256(as_bytes(file.id + '/' + file.path));
   messages.id_ = to_hex(ByteView(digest).first(kIdBytes));
@@ -193,7 +196,8 @@ FileRow FileMessages::next_row(CsvSplitter& csv) {
           std::move(row.time),
           columns_,
           is_first ? csv.titles() : "",
-          std::move(row.remarks)};
+          std::move(row.remarks),
+          logger_};
 }
 
 // count_lines() has found that there is one, and that it can be converted.

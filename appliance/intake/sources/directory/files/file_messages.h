@@ -84,6 +84,7 @@ class FileMessages {
   std::size_t left_ = 1, offset_ = 0;
   std::uint64_t next_line_ = 1;
   std::uint32_t columns_ = 0;  // as in FileRow
+  std::string logger_;         // likewise
 };
 
 }  // namespace holdfast

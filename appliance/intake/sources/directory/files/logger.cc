@@ -4,6 +4,7 @@
 #include <string>
 
 #include "appliance/intake/rows/date_text.h"
+#include "appliance/intake/rows/logger_title.h"
 #include "crypto/digest.h"
 #include "spool/base/ascii.h"
 
@@ -37,8 +38,14 @@ std::string_view logger_path(std::string_view path) {
   return path;
 }
 
+std::string logger_name(const DirectoryOptions& options, std::string_view titles) {
+  return options.csv && options.loggers != Loggers::one ? logger_in_titles(options.csv->logger, titles) : "";
+}
+
 std::uint32_t titles_checksum(const DirectoryOptions& options, std::string_view titles, std::string_view rows) {
-  if (titles.empty() || options.loggers == Loggers::one) return 0;
+  if (titles.empty() || options.loggers == Loggers::one || (options.csv && ignores_titles(options.csv->logger)))
+    return 0;
+  if (const std::string name = logger_name(options, titles); !name.empty()) return crc32c(as_bytes(name));
   // A followed file's count passes any number, and its history finds the rows of an earlier export anyway.
   rows = rows.substr(0, options.follows ? 0 : rows.find_last_not_of(std::string_view("\r\n\0", 3)) + 1);
   const std::string count = rows.empty() ? "" : std::to_string(std::ranges::count(rows, '\n') + 1);

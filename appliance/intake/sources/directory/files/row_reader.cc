@@ -188,6 +188,7 @@ Result<bool> RowReader::inspect_start(File& file, std::uint64_t sent_bytes, bool
     first = {hole + csv_->layout().data_offset, csv_->layout().data_line, csv_->state()};
     const std::string_view rows = is_whole ? text.substr(csv_->layout().data_offset) : "";
     columns_ = columns_checksum(csv_->layout()) ^ titles_checksum(*options_, csv_->titles(), rows);
+    logger_ = logger_name(*options_, csv_->titles());
   }
   lines_ = lines;
   start_ = first;
@@ -227,7 +228,7 @@ Result<std::optional<FileRow>> RowReader::next_row(LineSplitter& lines, std::str
     const bool is_bad = row->problem != nullptr;
     Bytes text = is_bad ? Bytes() : lines.identity(row->raw);
     return MaybeRow(FileRow{std::move(row->payload), std::move(text), row->line, RowCursor(), is_bad,
-                            std::move(row->time), columns_, "", std::move(row->remarks)});
+                            std::move(row->time), columns_, "", std::move(row->remarks), logger_});
   }
   for (;;) {
     lines.skip_zeros(rest);

@@ -27,6 +27,7 @@ struct FileRow {
   std::uint32_t columns = 0;  // a checksum of the CSV file's header and titles
   std::string titles{};       // of a CSV file, in its first row
   std::string remarks{};      // as in CsvRow; the last row of a file that has ended also has those below it
+  std::string logger{};       // logger_name()
 
   ByteView content() const { return text.empty() ? payload : text; }
 };
@@ -104,6 +105,7 @@ class RowReader {
   RowCursor start_;
   LineSplitter lines_;
   std::uint32_t columns_ = 0;
+  std::string logger_;
   std::optional<CsvSplitter> csv_;
 };
 
