@@ -5,6 +5,7 @@
 
 #include "appliance/cli/setup/sample/csv_layout.h"
 #include "appliance/cli/setup/sample/sample_columns.h"
+#include "appliance/cli/setup/sample/survey_steps.h"
 #include "appliance/intake/sources/directory/sample/time_search.h"
 #include "forwarder/settings/config_table.h"
 #include "forwarder/targets/sql/model/sql_name.h"
@@ -21,7 +22,12 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   search_header(files, format);
   pin_layout(files, format, true);
   find_missing_words(files, format);
-  const std::string keys = join_each(added_csv_keys({}, format.csv.value_or(CsvOptions())), ", ");
+  InitPlan plan;
+  plan.drop_directory = "in";
+  plan.sample.format = format;
+  plan.sample.csv_keys = added_csv_keys({}, format.csv.value_or(CsvOptions()));
+  settle_logger_title(plan, files, [](const std::string&) { return std::nullopt; });
+  const std::string keys = join_each(plan.sample.csv_keys, ", ");
   Findings findings;
   CHECK(!ConfigTable::parse("csv = { " + keys + " }", findings, [](ConfigTable& in) { read_csv_options(in, true); }));
   CHECK(findings.errors().empty());

@@ -220,7 +220,8 @@ class ThingsBoard(Destination):
     spreads_bursts = True
     keeps_order = True
 
-    def __init__(self, site: str, directory: Path, cleanup: ExitStack) -> None:
+    def __init__(self, site: str, first: Feed, directory: Path, cleanup: ExitStack) -> None:
+        self.first = first  # the feed that `init` sets up
         port = start_mosquitto(directory, cleanup)
         super().__init__(site, port, cleanup)
         self.stored: dict[tuple[str, int], Entry] = {}
@@ -246,7 +247,7 @@ class ThingsBoard(Destination):
             is_dated = "ts" in message and "values" in message
             instant = message["ts"] if is_dated else time.time_ns() // MILLISECOND
             values = without_times(self.without_site(message["values"] if is_dated else message))
-            origin = {"file": values.pop("file")} if "file" in values else {}
+            origin = {"file": values.pop(key) for key in list(values) if key.rpartition("/")[2] == "file"}
             for key, value in values.items():
                 self.stored[key, instant] = self.last_arrived[key] = Entry(origin, {key: value}, instant * MILLISECOND)
         return list(self.stored.values())
@@ -261,6 +262,10 @@ class ThingsBoard(Destination):
         if origin:
             named = values if isinstance(contract.value_of(feed, reading), dict) else {"value": [*values.values()][0]}
             values |= {f"{reading.file}/{key}": value for key, value in named.items()}
+        is_plain = feed.has_files and feed.name == self.first.name and not self.is_behind_gateway
+        if not is_plain and isinstance(contract.value_of(feed, reading), dict):
+            topic = f"files/{feed.name}" if feed.has_files else f"{feed.name}/{reading.device}"
+            values = {f"{topic}/{key}": value for key, value in values.items()}
         return [Shape(origin, {key: (value,)}) for key, value in values.items()]
 
 
@@ -386,7 +391,7 @@ class MariaDbTable(SqlTable):
 
 
 def open_destination(site: str, feed: Feed, servers: Servers, directory: Path, cleanup: ExitStack) -> Destination:
-    """`feed` is any of the seed's. `directory` does not exist yet."""
+    """`feed` is the seed's first. `directory` does not exist yet."""
     match feed.store:
         case Store.INFLUXDB:
             return InfluxDb(site, servers.influxdb(), cleanup)
@@ -397,4 +402,4 @@ def open_destination(site: str, feed: Feed, servers: Servers, directory: Path, c
         case Store.MARIADB:
             return MariaDbTable(site, feed, servers, cleanup)
         case Store.THINGSBOARD:
-            return ThingsBoard(site, directory, cleanup)
+            return ThingsBoard(site, feed, directory, cleanup)

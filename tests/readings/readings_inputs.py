@@ -96,7 +96,7 @@ class Sender:
     def object(self, fields: dict[str, Any] | None = None, device: str = "", at: int | None = None) -> Reading:
         """A message or row with these fields and a unique `n`. `at` is its time, if the feed has own times."""
         fields = {"n": self.measure(), **(fields or {"temp": self.dice.randint(-200, 400) / 8})}
-        if self.feed.store is Store.THINGSBOARD:  # all sensors are one device there, so they need their own keys
+        if self.feed.store is Store.THINGSBOARD and self.feed.has_files:  # its loggers share the keys without FILE/
             fields = {f"{name}{device}{self.number}": value for name, value in fields.items()}
         reading = self.bare(fields, device)
         if timing := self.feed.timing:

@@ -410,6 +410,9 @@ void add_own_column(const InitPlan& plan, const std::string& name, const char* s
 std::vector<PlannedColumn> columns_with_origin(const InitPlan& plan) {
   std::vector<PlannedColumn> columns = plan.columns;
   if (plan.inputs.names_files) add_own_column(plan, "file", "file", columns);
+  if (const std::optional<CsvOptions>& csv = plan.sample.format.csv;
+      plan.inputs.names_files && csv && !csv->logger.empty() && !ignores_titles(csv->logger))
+    add_own_column(plan, "logger", "header:Holdfast-Logger", columns);
   return columns;
 }
 
@@ -424,9 +427,6 @@ std::vector<PlannedColumn> columns_for_repairs(const InitPlan& plan) {
   if (plan.inputs.has_csv && columns.empty()) add_own_column(plan, "other_fields", "other_fields", columns);
   add_own_column(plan, "record_key", "key", columns);
   add_own_column(plan, "query", "query", columns);
-  if (const std::optional<CsvOptions>& csv = plan.sample.format.csv;
-      plan.inputs.names_files && csv && !csv->logger.empty() && !ignores_titles(csv->logger))
-    add_own_column(plan, "logger", "header:Holdfast-Logger", columns);
   if (plan.is_gateway) add_own_column(plan, "file", "file", columns);  // a hub does not know its devices' sources
   return columns;
 }

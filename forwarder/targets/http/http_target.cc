@@ -203,6 +203,7 @@ void HttpTarget::Round::judge_usable(const Places& places, const HttpResponse& r
   // The server may have stored the first copy, whose response was lost.
   if (outcome.kind == OutcomeKind::duplicate && response.was_repeated) outcome.harmless = true;
   if (!is_accepted(outcome)) outcome = with_http_status(apply_retry_after(std::move(outcome), response), response);
+  advise_on_refused_tag(outcome);
   if (outcome.reason == Reason::partly_stored) return conclude(places, outcome);  // halving would repeat stored items
   // A declared duplicate, like a rejection, may be about only one record of the batch.
   if ((declared || outcome.kind == OutcomeKind::rejected) && places.size() > 1) return split(places);

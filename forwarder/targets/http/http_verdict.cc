@@ -29,31 +29,27 @@ Outcome outcome_of_refusal(const HttpResponse& response) {
   return outcome;
 }
 
-// InfluxDB reports these refusals only as text. Empty for any other body.
-std::string advice_for_label(std::string_view body) {
-  constexpr std::size_t kLongestName = 64;
-  const auto advice = [&](std::string_view error, std::string_view before_name, const char* form) {
-    const std::size_t at = body.find(error), name_at = at == std::string_view::npos ? at : body.find(before_name, at);
-    if (name_at == std::string_view::npos) return std::string();
-    std::string_view name = body.substr(name_at + before_name.size(), kLongestName);
-    name.remove_prefix(std::min(name.size(), name.find_first_not_of("\\\"'")));
-    name = name.substr(0, name.find_first_of("\\\"'"));
-    return fmt::format(R"(if holdfast adds the tag {0}, set point.labels = {{ "{0}" = "{1}" }} on the target. )", name,
-                       form);
-  };
-  if (body.find("expected iox::column_type::tag") != std::string_view::npos)
-    return advice("invalid column type", " for column ", "tag");
-  if (body.find("got iox::column_type::tag") != std::string_view::npos)
-    return advice("invalid column type", " for column ", "renamed");
-  return advice("max-values-per-tag limit exceeded", " tag=", "field");
-}
-
 }  // namespace
 
 std::string words_of_response(const HttpResponse& response) {
   const std::string_view body = trim_ends(response.body, kWhiteSpace);
   if (!body.empty()) return std::string(body.substr(0, kMostWords));
   return std::string(response.header("WWW-Authenticate").value_or("").substr(0, kMostWords));
+}
+
+// InfluxDB reports these causes only as text. The detail must not quote it, so it names no tag but holdfast's own.
+void advise_on_refused_tag(Outcome& outcome) {
+  const auto has = [&](std::string_view text) { return outcome.words.find(text) != std::string::npos; };
+  const char* const form = has("max-values-per-tag")                ? "field"
+                           : has("expected iox::column_type::tag") ? "tag"
+                           : has("got iox::column_type::tag")      ? "renamed"
+                                                                   : nullptr;
+  if (outcome.kind != OutcomeKind::rejected || form == nullptr) return;
+  const std::string advice = fmt::format(
+      R"(if the refused name is a label from a file or a query, set point.labels.{} = "{}" on the target)",
+      has(R"(tag=\"file\")") ? "file" : "NAME", form);
+  outcome.detail += "; " + advice;
+  outcome.words.insert(0, advice + ". ");
 }
 
 bool matches_wildcard(std::string_view pattern, std::string_view text) {
@@ -91,7 +87,6 @@ Outcome outcome_of_response(const HttpResponse& response, const HttpExpect& expe
   Outcome outcome =
       named || response.status / 100 == 2 ? outcome_of_success(response, expect) : outcome_of_refusal(response);
   if (!is_accepted(outcome)) outcome.words = words_of_response(response);
-  if (outcome.kind == OutcomeKind::rejected) outcome.words.insert(0, advice_for_label(outcome.words));
   return outcome;
 }
 

@@ -36,6 +36,9 @@ bool is_expected(const HttpResponse& response, const HttpExpect& expect);
 // The server's own explanation, for `spool list`.
 std::string words_of_response(const HttpResponse& response);
 
+// If InfluxDB has rejected a point for a tag, adds the `point.labels` that settles it to the detail and the words.
+void advise_on_refused_tag(Outcome& outcome);
+
 // Of an exchange that brought a status. What is not known is a hold, with its code.
 Outcome outcome_of_response(const HttpResponse& response, const HttpExpect& expect);
 

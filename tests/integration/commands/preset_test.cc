@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <mutex>
 
 #include "appliance/base/json.h"
@@ -193,8 +194,59 @@ TEST_F(PresetOption, Thingsboard_GetsEachValueWithItsTimeOfReceipt_AfterAnOutage
   broker.start();
   shell_.start();
   const Json message = parse_json(shell_.ok(read + "-C 1")).value_or(Json());
-  EXPECT_EQ(json_text(message["values"]), json_text(*parse_json(R"({"temp":21.5})")));
+  EXPECT_EQ(json_text(message["values"]), json_text(*parse_json(R"({"pump/7/temp":21.5})")));
   EXPECT_TRUE(message["ts"].count() >= before && message["ts"].count() <= after) << json_text(message);
+}
+
+TEST_F(PresetOption, Thingsboard_NamesValuesAfterTheirTopic_UnlessThereIsOnlyOne) {
+  const std::string options = " --preset thingsboard --to mqtt://t0ken@127.0.0.1:1 --from mqtt://127.0.0.1:2 --topics ";
+  shell_.init("one" + options + "barn/climate");
+  shell_.init("all" + options + "+/climate");
+  shell_.ok(R"(echo '{"temp":4}' >object && echo 4 >number)");
+  EXPECT_CONTAINS(shell_.ok("holdfast preview barn.climate object -c one"), R"({"temp":4})");
+  EXPECT_CONTAINS(shell_.ok("holdfast preview barn.climate object -c all"), R"({"barn/climate/temp":4})");
+  EXPECT_CONTAINS(shell_.ok("holdfast preview barn.climate number -c all"), R"({"barn.climate":4})");
+}
+
+// The refusals imitate those of InfluxDB 1.6 and 3.
+TEST_F(PresetOption, RefusedLabel_IsNamedWithItsKey_WhichFreesTheRecord) {
+  struct Case {
+    std::string form, refused, error, stored;
+  };
+  constexpr const char* kRefusals = "holdfast spool list -c box; holdfast quarantine list -c box";
+  const std::string clash = "invalid column type for column 'id', expected iox::column_type::";
+  for (const Case& one :
+       std::vector<Case>{{"field", ",id=3",
+                          R"(partial write: max-values-per-tag limit exceeded (2/2): measurement=\"pump\" tag=\"id\")",
+                          R"(pump.7 rpm=9,id_str="3" )"},
+                         {"renamed", ",id=3", clash + "field::float, got iox::column_type::tag", "pump.7,id_=3 rpm=9 "},
+                         {"tag", " id=4", clash + "tag, got iox::column_type::field::float", "pump.8 id_=4 "}}) {
+    std::atomic<bool> is_stored = false;
+    const HttpStub server([&](const StubRequest& request) {
+      StubAnswer answer;
+      if (request.body.find(one.refused) != std::string::npos) {
+        answer.status = 400;
+        answer.body = R"({"error":")" + one.error + R"("})";
+      } else if (request.body.find(one.stored) != std::string::npos) {
+        is_stored = true;
+      }
+      return answer;
+    });
+    shell_.ok("rm -rf box");
+    shell_.init(fmt::format("box --preset influxdb --to 'http://127.0.0.1:{}?db=a'{}", server.port(), listen()));
+    shell_.ok("sed -i /^compression/d box/holdfast.toml");
+    shell_.start();
+    ASSERT_EQ(post("/pump/7?id=3", R"({"rpm":9})"), 204);
+    ASSERT_EQ(post("/pump/8", R"({"id":4})"), 204);
+    const std::string key = fmt::format(R"(point.labels.NAME = "{}")", one.form);
+    const auto is_named = [&] { return shell_.run(kRefusals).out.find(key) != std::string::npos; };
+    ASSERT_TRUE(eventually(is_named, kLimit, kPause)) << shell_.run(kRefusals).out;
+    shell_.ok(fmt::format(R"(sed -i '/^body = /a point.labels.id = "{}"' box/holdfast.toml)", one.form));
+    shell_.ok("holdfast reload -c box");
+    (void)shell_.run("holdfast quarantine requeue all -c box");  // unless it is still queued
+    EXPECT_TRUE(eventually([&] { return is_stored.load(); }, kLimit, kPause)) << one.form;
+    shell_.stop();
+  }
 }
 
 TEST_F(PresetOption, PresetThatCannotApply_IsRefused_AndLeavesNothing) {

@@ -129,7 +129,7 @@ TEST(InitOptions, GatewayToThingsBoard_NamesEachValuesSite_UnlessAReplacedTarget
   shell.ok("holdfast add -c hub --replace cloud" + to + "2");
   EXPECT_CONTAINS(config(), "site_prefix = true");
   shell.ok("sed -i 's/, site_prefix = true//' hub/gateway.toml && holdfast add -c hub --replace cloud" + to + "3");
-  EXPECT_CONTAINS(config(), R"(wrap = "values" })");
+  EXPECT_CONTAINS(config(), R"(wrap = "values", plain_subject = )");
 }
 
 TEST(InitOptions, Assumptions_EndTheOutput_InLinesThatNameOptions) {

@@ -36,6 +36,56 @@ TEST(RowKeys, StoredClaim_IsNotSentAgain_WhenItsLoggerChanges) {
   EXPECT_EQ(sync_and_count(shell, "box"), 1U);
 }
 
+void expect_directory_for_each_logger(const std::string& options) {
+  SCOPED_TRACE(options);
+  const Shell shell;
+  const auto export_card = [&](const char* file, int serial, const char* battery, int rows) {
+    shell.ok(
+        fmt::format(R"((printf 'Serial: {}\nBattery: {} V\nTime,V\n'; seq -f '2026-03-02T10:%02g:00Z,0' {}) >in/{})",
+                    serial, battery, rows, file));
+  };
+  shell.ok("mkdir in");
+  export_card("log.csv", 111, "3.61", 3);
+  export_card("north.csv", 111, "3.61", 2);
+  shell.init("box --from ./in --split csv --to out" + options);
+  shell.ok(R"(sed -i 's/^loggers = .*/&\nquiet = "100ms"/' box/holdfast.toml)");
+  EXPECT_EQ(sync_and_count(shell, "box"), 5U);
+  export_card("log.csv", 222, "3.61", 3);
+  EXPECT_EQ(sync_and_count(shell, "box"), 8U);
+  export_card("log.csv", 111, "3.58", 4);
+  EXPECT_EQ(sync_and_count(shell, "box"), 9U);
+  EXPECT_EQ(files_below(shell / "out/files/drop/file=log.csv/logger=111").size(), 4U);
+  EXPECT_EQ(files_below(shell / "out/files/drop/file=log.csv/logger=222").size(), 3U);
+  EXPECT_EQ(files_below(shell / "out/files/drop/file=north.csv").size(), 2U);
+}
+
+TEST(RowKeys, RowsOfSeveralLoggers_GetADirectoryEach_WhichOnlyTheirSerialNumberChanges) {
+  for (const char* options : {"", " --keep-files", " --follow"}) expect_directory_for_each_logger(options);
+}
+
+TEST(RowKeys, Init_FindsTheTitleThatNamesTheLogger_AndEachPointHasIt) {
+  const Shell shell;
+  for (const auto& [titles, tag] : std::vector<std::pair<std::string, std::string>>{
+           {R"(Model: T2\nSerial No.:   20260302\nBattery: 3.61 V)", ",logger=20260302"},
+           {R"(Logger 111 at 2026-03-02 11:00\nRows: 2)", ",logger=111"},
+           {R"(Model: T2, S/N: A7, Battery: 87%%\nData:)", ",logger=A7"},
+           {R"(Serial_number:\n1042\nProject: Weir)", ",logger=1042"},
+           {R"(Station: Mill\nInterval: 60)", ",logger=Mill"},
+           {R"(Weir\nPlot: 7\nExported: 2026-03-02 11:00)", ",logger=Weir/7"},
+           {R"(Export\nWeir)", ",logger=Export/Weir"},
+           {R"(Battery: 3.61 V)", ""}}) {
+    shell.ok(fmt::format(R"(rm -rf box; mkdir -p in; printf '{}\nTime,V\n{}' >in/a.csv)", titles,
+                         R"(2026-03-02T10:00:00Z,1\n2026-03-02T10:01:00Z,2\n)"));
+    shell.init("box --from ./in --split csv --preset influxdb --to 'http://127.0.0.1:1?db=a'");
+    EXPECT_CONTAINS(file_text(shell / "box/holdfast.toml"), "logger = ");
+    const std::string points = shell.ok("holdfast preview files.drop in/a.csv -c box");
+    EXPECT_CONTAINS(points, ",file=a.csv" + tag + ' ');
+  }
+  shell.ok(R"(printf '%s\n' '"TOA5","Mill","CR300","1042","OS 9","CPU:a.CR3","77","Hour"' '"TIMESTAMP","RECORD","V"' \
+              '"TS","RN","m"' '"","","Avg"' '"2026-03-02 10:00:00",1,2.5' '"2026-03-02 11:00:00",2,2.6' >in/a.csv)");
+  EXPECT_CONTAINS(shell.init("toa5 --from ./in --split csv --to out"), "its logger Mill/CR300/1042 ");
+}
+
 // tests/fixtures/README.md describes the fixture.
 class RowsOfRelease070 : public testing::Test {
  protected:

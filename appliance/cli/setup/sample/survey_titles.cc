@@ -117,10 +117,14 @@ std::vector<LoggerTitle> titles_with_meanings(std::string_view titles) {
   if (titles.starts_with("TOA5,")) return {{std::string(titles), "TOA5,*,*,*,", TitleMeaning::serial}};
   std::vector<LoggerTitle> found;
   for (std::string_view rest = titles; !rest.empty();) {
+    const bool is_below_fixed_title = !found.empty() && found.back().meaning != TitleMeaning::changing;
+    const std::string above = is_below_fixed_title ? found.back().text : "";
     std::string_view line = take_until(rest, kBetweenTitles);
     const std::string_view next = rest.substr(0, rest.find(kBetweenTitles));
     while (!line.empty()) {
       LoggerTitle& title = found.emplace_back(take_title(line, next, found.empty()));
+      // A title without a label is found by the one above it.
+      if (title.pattern.empty() && !above.empty()) title.pattern = fmt::format("{}{}*", above, kBetweenTitles);
       if (logger_pattern_rule(title.pattern) != nullptr || logger_in_titles({&title.pattern, 1}, titles).empty())
         title.pattern.clear();
     }

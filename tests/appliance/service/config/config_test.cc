@@ -246,8 +246,8 @@ const BadFile kBadFiles[] = {
     {"KeyOfAnotherType", "directory = \"/media/shelf\"", "directory = \"/media/shelf\"\nurl = \"nats://h\"",
      "h.toml:25: target.url: unknown key in [target]; valid keys: allow_discard, backlog_bytes, backlog_records, "
      "batch, compression, directory, format, fresh_share, gather, "
-     "group, ignores_repeats, keep_case, keep_file_names, keep_order, keep_query, layout, mode, name, on_existing, "
-     "order, required, rotate_after, rotate_bytes, type, "
+     "group, ignores_repeats, keep_case, keep_file_names, keep_order, keep_origin, keep_query, layout, mode, name, "
+     "on_existing, order, required, rotate_after, rotate_bytes, type, "
      "uplinks, window, window_bytes\n"},
     {"NoSite", kSiteLine, "", "h.toml:1: appliance.site: is missing; it has no default\n"},
     {"EmptySite", kSiteLine, "site = \"\"",

@@ -205,6 +205,15 @@ TEST(S3Object, Compressed_IsKnownByWhatIsInIt) {
   EXPECT_EQ(value_of(object, "digest"), to_hex(sha256(record.envelope.payload)));
 }
 
+TEST(S3Object, RowOfOneOfSeveralLoggers_NamesItInMetadata) {
+  DueRecord record = made_record(1, "x", "files.drop");
+  record.envelope.headers = {{"Holdfast-Path", "/north.csv"}, {"Holdfast-Line", "2"}, {"Holdfast-Logger", "1042"}};
+  record.envelope.reading = {.is_marked = true, .names_file = true};
+  const S3Object object = object_of(record, {"", "", FileFormat::raw, "mill"});
+  EXPECT_EQ(value_of(object, "file"), "north.csv");
+  EXPECT_EQ(value_of(object, "logger"), "1042");
+}
+
 // S3 refuses more than 2 KiB of it, names without their prefix and values taken together.
 TEST(S3Object, MetadataFits_WhateverTheRecordIsCalled) {
   DueRecord record = made_record(UINT64_MAX, "x", std::string(4000, '\xff'));

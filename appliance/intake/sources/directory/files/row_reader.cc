@@ -79,6 +79,10 @@ RowDate own_date_of(const FileRow& row, const TimeSyntax& syntax) {
 
 }  // namespace
 
+std::uint64_t row_digest(const FilePosition& position, const FileRow& row) {
+  return position.digest(row.content()) ^ (row.logger.empty() ? 0 : position.digest(as_bytes(row.logger)));
+}
+
 std::uint32_t columns_checksum(const CsvLayout& layout) {
   std::string names;
   if (layout.heading.empty()) return 0;

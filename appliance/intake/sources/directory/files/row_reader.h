@@ -33,6 +33,8 @@ struct FileRow {
 };
 
 std::uint32_t columns_checksum(const CsvLayout& layout);
+// For the position's history. Equal rows of two loggers differ in it.
+std::uint64_t row_digest(const FilePosition& position, const FileRow& row);
 
 struct RowDate {
   enum class Type : std::uint8_t {

@@ -64,7 +64,7 @@ bool FollowedFile::has_unstored() const {
 bool FollowedFile::begins_like(std::span<const FileRow> rows) const {
   const std::size_t common = std::min(rows.size(), position_.leading.size());
   for (std::size_t n = 0; n < common; ++n) {
-    if (position_.digest(rows[n].content()) != position_.leading[n]) return false;
+    if (row_digest(position_, rows[n]) != position_.leading[n]) return false;
   }
   return common > 0;
 }
@@ -534,7 +534,7 @@ void FollowedFile::remember_content(const RowChunk& chunk) {
   if (position_.run_length >= kLeadingRows || (is_rest_ && !is_unread())) return;
   position_.leading.resize(static_cast<std::size_t>(position_.run_length));
   for (const FileRow& row : chunk.rows) {
-    if (position_.leading.size() < kLeadingRows) position_.leading.push_back(position_.digest(row.content()));
+    if (position_.leading.size() < kLeadingRows) position_.leading.push_back(row_digest(position_, row));
   }
 }
 
@@ -614,7 +614,7 @@ void FollowedFile::hand_out(RowChunk chunk, std::size_t skipped, FollowedIds& id
   const RowCursor end = chunk.rows.back().end;
   Batch batch{.digests = {}, .end = end, .examined = chunk.is_last ? chunk.file_size : end.offset};
   for (FileRow& row : std::span(chunk.rows).subspan(skipped)) {
-    const std::uint64_t digest = batch.digests.emplace_back(position_.digest(row.content()));
+    const std::uint64_t digest = batch.digests.emplace_back(row_digest(position_, row));
     std::string id = ids.next(row, digest);
     if (matcher_.is_new(row, digest))
       messages.push_back(

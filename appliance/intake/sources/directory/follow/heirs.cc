@@ -285,7 +285,7 @@ bool keeps_unstored_rows(FollowContext& context, const FilePosition& position, F
     const auto chunk = reader.read(content, at, kRowsSearchedTogether, false);
     if (!chunk || chunk->rows.empty()) break;
     for (const FileRow& row : chunk->rows) {
-      if (position.digest(row.content()) != *last) continue;
+      if (row_digest(position, row) != *last) continue;
       return is_known_by_text(row, context.options) && row.end.offset < stored &&
              chunk->file_size >= row.end.offset + position.size - stored;
     }

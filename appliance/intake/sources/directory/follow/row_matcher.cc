@@ -115,14 +115,14 @@ bool RowMatcher::is_known_row(const FileRow& row) const {
 }
 
 bool RowMatcher::repeats_days(const RowChunk& chunk) const {
-  const auto was_stored = [&](const FileRow& row) { return known_.was_stored(position_.digest(row.content())); };
+  const auto was_stored = [&](const FileRow& row) { return known_.was_stored(row_digest(position_, row)); };
   return std::ranges::any_of(day_changes(chunk.rows, context_.options), [&](std::size_t n) {
     return std::ranges::all_of(std::span(chunk.rows).subspan(n - 2, 4), was_stored);
   });
 }
 
 Result<bool> RowMatcher::skip_if_known(const FileRow& row, const RowChunk& chunk) {
-  const std::uint64_t digest = position_.digest(row.content()), run_start = position_.run_start;
+  const std::uint64_t digest = row_digest(position_, row), run_start = position_.run_start;
   const auto is_unchanged = known_.extend_beginning(context_.store, position_, digest);
   if (!is_unchanged) return is_unchanged.error();
   if (position_.run_start != run_start) saver_.save_before_rows();

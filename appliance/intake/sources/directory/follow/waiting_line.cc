@@ -88,7 +88,7 @@ bool WaitingLine::has_rows_above(const FileAnchor& line) const {
 // As in a file with the newest row first. The history may lack the row after an error, which only adds an alert.
 bool WaitingLine::is_stored(const FileRow& row) const {
   if (!position_.is_matching || !is_known_by_text(row, context_.options)) return false;
-  const std::uint64_t digest = position_.digest(row.content());
+  const std::uint64_t digest = row_digest(position_, row);
   KnownRows known;
   for (std::uint64_t index = position_.former_start; index < position_.former_end; ++index) {
     const auto stored = known.digest_at(context_.store, position_, index);
