@@ -220,8 +220,7 @@ class ThingsBoard(Destination):
     spreads_bursts = True
     keeps_order = True
 
-    def __init__(self, site: str, first: Feed, directory: Path, cleanup: ExitStack) -> None:
-        self.first = first  # the feed that `init` sets up
+    def __init__(self, site: str, directory: Path, cleanup: ExitStack) -> None:
         port = start_mosquitto(directory, cleanup)
         super().__init__(site, port, cleanup)
         self.stored: dict[tuple[str, int], Entry] = {}
@@ -262,8 +261,8 @@ class ThingsBoard(Destination):
         if origin:
             named = values if isinstance(contract.value_of(feed, reading), dict) else {"value": [*values.values()][0]}
             values |= {f"{reading.file}/{key}": value for key, value in named.items()}
-        is_plain = feed.has_files and feed.name == self.first.name and not self.is_behind_gateway
-        if not is_plain and isinstance(contract.value_of(feed, reading), dict):
+        # No feed has `plain_subject`, because the first source is renamed after `init`.
+        if isinstance(contract.value_of(feed, reading), dict):
             topic = f"files/{feed.name}" if feed.has_files else f"{feed.name}/{reading.device}"
             values = {f"{topic}/{key}": value for key, value in values.items()}
         return [Shape(origin, {key: (value,)}) for key, value in values.items()]
@@ -391,7 +390,7 @@ class MariaDbTable(SqlTable):
 
 
 def open_destination(site: str, feed: Feed, servers: Servers, directory: Path, cleanup: ExitStack) -> Destination:
-    """`feed` is the seed's first. `directory` does not exist yet."""
+    """`feed` is any of the seed's. `directory` does not exist yet."""
     match feed.store:
         case Store.INFLUXDB:
             return InfluxDb(site, servers.influxdb(), cleanup)
@@ -402,4 +401,4 @@ def open_destination(site: str, feed: Feed, servers: Servers, directory: Path, c
         case Store.MARIADB:
             return MariaDbTable(site, feed, servers, cleanup)
         case Store.THINGSBOARD:
-            return ThingsBoard(site, feed, directory, cleanup)
+            return ThingsBoard(site, directory, cleanup)

@@ -272,7 +272,8 @@ void write_point_keys(const InitPlan& plan, ConfigWriter& out) {
 
 // The source's only subject, or else that of ThingsBoard's own clients.
 std::string plain_subject(const InitPlan& plan) {
-  const std::vector<std::string> subjects = plan.source_subjects();
+  const std::vector<std::string> subjects =
+      plan.has_source() ? plan.source_subjects() : plan.inputs.only_source_subjects;
   const bool has_one = subjects.size() == 1 && subjects.front().find_first_of("*>") == std::string::npos;
   return has_one ? subjects.front() : "v1.devices.me.telemetry";
 }

@@ -107,7 +107,8 @@ struct GatewayAccess {
 struct TargetInputs {
   bool has_http = false, has_mqtt = false, has_csv = false;
   bool has_whole_files = false, has_only_whole_files = false;
-  bool names_files = false;  // a directory may have several loggers
+  bool names_files = false;                         // a directory may have several loggers
+  std::vector<std::string> only_source_subjects{};  // patterns, if `add` finds exactly one source
 };
 
 // In the configuration's directory. A name is empty if the plan needs no such file, except for those of logins.

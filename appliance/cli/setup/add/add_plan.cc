@@ -77,6 +77,7 @@ TargetInputs inputs_in(const Config& config, const ConfigDocument& document) {
     if (split == "csv") ++csv_files;
   }
   inputs.names_files = std::ranges::any_of(config.sources, &SourceConfig::names_files);
+  if (config.sources.size() == 1) inputs.only_source_subjects = config.sources.front().subjects;
   inputs.has_whole_files = whole_files > 0;
   inputs.has_only_whole_files = whole_files > 0 && whole_files == config.sources.size();
   inputs.has_csv = csv_files > 0 && csv_files == config.sources.size();
