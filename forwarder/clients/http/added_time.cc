@@ -10,7 +10,9 @@
 #include "forwarder/encoding/file_piece.h"
 #include "forwarder/encoding/json_string.h"
 #include "forwarder/encoding/json_text.h"
+#include "forwarder/encoding/topic_subject.h"
 #include "forwarder/encoding/utc_time.h"
+#include "forwarder/producer_request.h"
 #include "forwarder/reading/origin.h"
 #include "forwarder/reading/own_time.h"
 #include "forwarder/settings/config_table.h"
@@ -44,11 +46,17 @@ const char* member_name_rule(std::string_view value) {
   return right ? nullptr : "must be the name of a JSON field, of 1 to 256 bytes";
 }
 
+const char* plain_subject_rule(std::string_view value) {
+  const bool is_one = !value.empty() && value.find_first_of("*>") == std::string_view::npos;
+  return is_one ? nullptr : "must be one subject, like barn.climate";
+}
+
 // Members for the end of an object, each after a comma. A name that the object has already gains a '_'.
 std::string origin_members(const Envelope& envelope, std::string_view object) {
   std::vector<OriginLabel> labels = origin_labels(envelope);
   if (labels.empty()) return {};
-  const std::string file = envelope.reading.names_file ? labels.front().value + '/' : std::string();
+  std::string file;
+  for (const OriginLabel& label : logger_labels(envelope)) file += label.value + '/';
   std::set<std::string> names;
   std::string members, buffer;
   if (const JsonView json(object); !json.error()) {
@@ -99,15 +107,15 @@ std::optional<std::int64_t> corrected_milliseconds(const Envelope& envelope, std
   return (record_ns / kUnit) + static_cast<std::uint32_t>(envelope.reading.shift_ms);
 }
 
-// Appends an object, or an array of objects, with "SITE/" before each name under `wrap`. Returns false and appends
+// Appends an object, or an array of objects, with "ORIGIN/" before each name under `wrap`. Returns false and appends
 // nothing if there is no such name.
-bool append_with_site_prefix(std::string_view site, std::string_view wrap, ByteView payload, Bytes& out) {
+bool append_with_name_prefix(std::string_view origin, std::string_view wrap, ByteView payload, Bytes& out) {
   std::optional<Bytes> blanked;
   const JsonView json = view_with_blanks(payload, blanked);
   if (json.error()) return false;
   const std::string_view whole = as_text(payload), parsed = blanked ? as_text(*blanked) : whole;
   std::string buffer;
-  const std::string prefix = std::string(as_json_name(site, buffer)) + '/';
+  const std::string prefix = std::string(as_json_name(origin, buffer)) + '/';
   const std::size_t start = out.size();
   std::size_t copied = 0;
   const auto fits = [&] { return out.size() - start <= whole.size() + kMostArrayGrowth; };
@@ -164,6 +172,8 @@ std::optional<AddedTime> AddedTime::read(ConfigTable& target) {
     in.flag("site_prefix", site_prefix);
     if (site_prefix && wrap.empty()) in.complain("site_prefix", "renames the values under wrap; set wrap too");
     added.emplace(field, format, wrap, site_prefix);
+    if (in.text("plain_subject", added->plain_subject_, plain_subject_rule) && wrap.empty())
+      in.complain("plain_subject", "renames the values under wrap; set wrap too");
   };
   if (target.has("add_time") && !target.inner("add_time", read_table))
     target.complain("add_time", R"(must be a table, like { field = "time" })");
@@ -244,10 +254,15 @@ bool AddedTime::carries_origin(const Envelope& envelope, ByteView payload) const
 
 bool AddedTime::append(const Envelope& envelope, std::string_view site, ByteView payload, Bytes& out) const {
   if (wrap_.empty() || is_piece(envelope)) return append_with_time(envelope, payload, out);
+  std::string origin(site_prefix_ ? site : "");
+  // A bare value is named after its subject already.
+  if (!plain_subject_.empty() && envelope.subject != plain_subject_ &&
+      (bare_json_text(as_text(payload)).find_first_of("{[") == 0 || payload_is_query(envelope)))
+    origin.append(origin.empty() ? "" : "/").append(topic_of_subject(envelope.subject));
   Bytes converted, dated;
   if (append_with_milliseconds(envelope, payload, converted)) payload = converted;
   if (append_with_time(envelope, payload, dated)) payload = dated;
-  if (site_prefix_ && append_with_site_prefix(site, wrap_, payload, out)) return true;
+  if (!origin.empty() && append_with_name_prefix(origin, wrap_, payload, out)) return true;
   if (converted.empty() && dated.empty()) return false;
   put_text(out, as_text(payload));
   return true;

@@ -55,6 +55,8 @@ class AddedTime {
   std::string field_, wrap_;
   Format format_;
   bool site_prefix_;
+  // If it is set, the names in the objects of any other subject begin with "TOPIC/", after the site.
+  std::string plain_subject_;
   std::string before_time_, after_time_;  // JSON text
 };
 
