@@ -124,6 +124,12 @@ void write_broker(const ServerClient& client, ConfigWriter& out) {
   out.set("#protocol", "3.1.1", R"(for a broker without MQTT 5; default: "5")");
 }
 
+void write_waited_time(const InitPlan& plan, std::string_view which, ConfigWriter& out) {
+  if (!plan.time_field.empty()) return;
+  out.line(fmt::format("# A message that {} keeps the time in one of these fields.", which));
+  out.line(R"(waited_time = ["time", "Time", "timestamp", "Timestamp", "ts", "tst", "last_seen", "received_at"])");
+}
+
 void write_mqtt_subscriber(const ServerUrl& from, const InitPlan& plan, ConfigWriter& out) {
   out.line(
       "\n# Subscribes at QoS 1, and acknowledges each message after the sync to disk. pump/7 becomes the subject "
@@ -134,10 +140,7 @@ void write_mqtt_subscriber(const ServerUrl& from, const InitPlan& plan, ConfigWr
   out.line("# set upgrade_outgoing_qos, max_queued_messages, persistence and autosave_interval.");
   out.begin("[[source]]", plan.source_name(), "mqtt");
   out.entry("topics = " + string_list(plan.topics), "filters; none may contain another");
-  if (plan.time_field.empty()) {
-    out.line("# A message that was retained, or has waited at the broker, keeps the time in one of these fields.");
-    out.line(R"(waited_time = ["time", "Time", "timestamp", "Timestamp", "ts", "tst", "last_seen", "received_at"])");
-  }
+  write_waited_time(plan, "was retained, or has waited at the broker,", out);
   write_broker(source_client(plan, from), out);
 }
 
@@ -151,6 +154,7 @@ void write_mqtt_listener(const ListenAddress& listen, const InitPlan& plan, Conf
   out.begin("[[source]]", plan.listener_name(), "mqtt");
   out.set("listen", listen.text());
   out.entry("keep_wills = true", "store a client's will when its connection is lost");
+  write_waited_time(plan, "a bridge has queued", out);
   write_token_file(plan, "passwords, one per line; required unless listen is loopback", out);
   out.set("#tls_cert", "server.pem", "with tls_key: accept only TLS");
   out.set("#tls_key", "server.key");
@@ -681,6 +685,7 @@ std::string initial_gateway_config(const InitPlan& plan) {
   out.entry(fmt::format("key_files = [{}]", config_string(kInitGatewayKeyFile)),
             "back it up: devices trust only this key");
   out.set("devices", kInitDevicesFile, "changed by `holdfast gateway add`, `accept` and `remove`");
+  out.entry("hold_relayed_posts = true", "a relay's POST waits if an HTTP target would drop its path and login");
   if (!plan.is_service) {
     out.line("\n[appliance]");
     out.set("state_dir", kInitStateDirectory,

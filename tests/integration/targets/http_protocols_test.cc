@@ -149,7 +149,7 @@ TEST_F(HttpProtocols, PutOfAReading_IsWrittenToInfluxdbWithPost) {
   start("--preset influxdb", "/api/v3/write_lp?db=a");
   ASSERT_EQ(submit("PUT", "/pump", "21.5").status, 204);
   ASSERT_TRUE(reaches("delivered", 1));
-  EXPECT_TRUE(requests().at(0).starts_with("POST /api/v3/write_lp?db=a ")) << requests().at(0);
+  EXPECT_TRUE(requests().at(0).starts_with("POST /api/v3/write_lp?db=a&precision=nanosecond ")) << requests().at(0);
 }
 
 TEST_F(HttpProtocols, PutOfAReading_ReachesAPlainEndpoint) {
