@@ -12,19 +12,6 @@
 
 namespace holdfast {
 
-// A TargetFactory that may need a DrainPace also has this interface.
-class MayPaceBacklog {
- public:
-  virtual ~MayPaceBacklog() = default;
-  virtual bool paces_backlog() const = 0;
-};
-
-template <typename Factory>
-bool paces_backlog(const Factory& factory) {
-  const auto* paced = dynamic_cast<const MayPaceBacklog*>(&factory);
-  return paced != nullptr && paced->paces_backlog();
-}
-
 class DrainPace {
  public:
   static constexpr double kLeastRate = 100;  // records a second

@@ -59,7 +59,7 @@ struct Outcome {
   // Accepted by a hub's spool. The mark is only for a device that can read it.
   std::optional<HubMark> mark = {};
   bool is_repeat_at_hub = false;  // the hub knew the record, and does not pass it on again
-  bool judges_record = false;     // rejected by a gateway's target with TargetFactory::judges_each_record()
+  bool judges_record = false;     // rejected by a gateway's target with TargetTraits::judges_each_record
   bool forbids_repeat = false;    // Reason::rejected: the target has refused each item, and says so for good (D1)
   bool is_unchecked = false;      // duplicate: the upstream remembers the key, but may have lost the data
 };

@@ -2,10 +2,8 @@
 #pragma once
 
 #include <functional>
-#include <memory>
 #include <string>
 #include <string_view>
-#include <utility>
 
 #include "spool/base/result.h"
 
@@ -29,22 +27,6 @@ class TargetStateStore {
   virtual std::string read() const = 0;
   // Replaces the text while other writers wait. Durable when it returns; a power loss leaves the old or the new text.
   virtual Result<void> update(const Change& change) const = 0;
-};
-
-// A second base class for a TargetFactory. The state is set right after parsing.
-class KeepsTargetState {
- public:
-  virtual ~KeepsTargetState() = default;
-  // The text of kColumnNeverFilled according to the stored state; empty if there is no such warning.
-  virtual std::string unfilled_columns() const = 0;
-
-  void set_state(std::shared_ptr<const TargetStateStore> state) { state_ = std::move(state); }
-
- protected:
-  const std::shared_ptr<const TargetStateStore>& state() const { return state_; }
-
- private:
-  std::shared_ptr<const TargetStateStore> state_;
 };
 
 }  // namespace holdfast

@@ -1,4 +1,4 @@
-// What `target schema`, `--create-table` and `refill start` ask of a target that has several tables and an inbox.
+// What commands ask of a target that has several tables and an inbox.
 #pragma once
 
 #include <functional>
@@ -26,7 +26,7 @@ struct TableReport {
 // Gets the names of the missing tables, and returns whether to create them.
 using ConfirmTables = std::function<bool(const std::string& names)>;
 
-// A second base class for a TargetFactory.
+// See TargetTraits::tables.
 class HasTables {
  public:
   virtual ~HasTables() = default;
@@ -37,6 +37,10 @@ class HasTables {
   virtual Result<void> check_replacement() const = 0;
   // Connects, and changes nothing. The GRANT statements without which a refill cannot look for its rows (K13).
   virtual Result<std::string> missing_lookup_grants() const = 0;
+  // What `refill start` warns of, as a clause with its remedy; may be empty.
+  virtual std::string refill_note() const = 0;
+  // The text of kColumnNeverFilled according to the stored state; empty if there is no such warning.
+  virtual std::string unfilled_columns() const = 0;
 };
 
 }  // namespace holdfast

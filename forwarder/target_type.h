@@ -51,7 +51,10 @@ inline bool is_of_payload(const IdentityRule& identity) {
   return identity.strategy == Strategy::payload_field || identity.strategy == Strategy::payload_hash;
 }
 
+class HasTables;
+class PointKeys;
 class TargetFactory;
+class TargetStateStore;
 
 // Of a target that sends bundles to a gateway.
 struct BundleSettings {
@@ -59,6 +62,43 @@ struct BundleSettings {
   std::string key_file;     // the file with this device's key pair
   bool compress = true;
   Nanoseconds resend_after = std::chrono::days(7);  // for records that were put on a stick
+};
+
+// For the keys of TargetConfig that the file does not set.
+struct TargetDefaults {
+  std::size_t window = 1024;
+  Nanoseconds gather{0};
+};
+
+// What the rest of the program knows about a [[target]], whatever its type. The type's parser fills it once. The
+// pointers lead into the factory.
+struct TargetTraits {
+  bool uses_network = true;                 // false if it writes locally, so that uplinks do not apply
+  std::string local_directory{};            // where it creates files; empty if it does not
+  std::optional<BundleSettings> gateway{};  // if it uses no network, its records travel only by stick
+  const HasTables* tables = nullptr;        // null unless it writes to SQL tables
+  std::any destination{};                   // for a source or target of the same protocol to compare with its own
+  bool may_loop_back = false;               // a delivered record can come back through one of this appliance's sources
+
+  TargetDefaults defaults{};
+  std::size_t records_at_once = 0;  // of `in_flight` requests or of one batch; zero if the type has neither key
+  // Above zero, the records of one Target::deliver succeed or fail together, as one object. A call then gets all that
+  // have gathered, up to this number, and does not grow. After two cuts it gets half as many.
+  std::size_t records_per_object = 0;
+  bool compresses = false;     // small records are packed together, so each costs far less than its stored size
+  bool paces_backlog = false;  // its upstream drops what a reader cannot take in time (forwarder/drain_pace.h)
+  bool takes_pieces = false;   // it joins the pieces of a large file, or passes them to a gateway
+
+  bool relays = false;                            // it repeats a producer's HTTP requests
+  bool gets_query_credentials = false;            // if not, the caller uses remove_query_credentials()
+  bool sends_envelopes = false;                   // the receiver gets the record's time beside the unchanged payload
+  std::shared_ptr<const PointKeys> point_keys{};  // null unless it writes points
+
+  bool judges_each_record =
+      true;  // false if a rejection may mean that the upstream refuses everything for a while (D5)
+  std::vector<std::string_view> rejectable_codes{};  // that `reject_on` can turn into rejections; their alerts say so
+  bool ignores_repeats = false;                      // the default of TargetConfig::ignores_repeats
+  std::string unchecked_advice{};  // what to do if the records behind Outcome::is_unchecked are missing, as a clause
 };
 
 // One [[target]]: the keys that every type has, and a factory that holds the rest.
@@ -69,19 +109,21 @@ struct TargetConfig {
   bool allow_discard = false;  // deliver even to an upstream that would not keep the record
   Drain order = Drain::fifo;
   bool keep_order = false;  // one subject's records arrive in order
-  std::size_t window = 1024;
+  std::size_t window = TargetDefaults().window;
   std::size_t window_bytes = 16u << 20;
   LagLimit backlog{8192, 64u << 20};  // of an optional one
   std::vector<std::string> uplinks;   // in order of preference; empty: it may always send
   double fresh_share = 0;             // of the link, from 0 to 1, for new records while a backlog drains
   Nanoseconds gather{0};              // records wait until the oldest has this age
-  bool has_fast_link = false;         // at a hub: TargetFactory::records_at_once() may always be in flight
+  bool has_fast_link = false;         // at a hub: TargetTraits::records_at_once may always be in flight
   bool takes_messages = false;        // a source names it as its gateway_target
   bool ignores_repeats = false;       // an old record that arrives again changes nothing
   std::shared_ptr<const TargetFactory> factory;
   KeyLines lines;
   std::vector<std::string> login_files{};  // named if the login is refused
   std::string unset_variable{};            // of its keys; make_target() then holds every record
+
+  const TargetTraits& traits() const;
 };
 
 // For two targets: whether one record can be routed to both with a subject that matches `first`, `second` and none of
@@ -89,17 +131,12 @@ struct TargetConfig {
 using ReachesBoth =
     std::function<bool(std::string_view first, std::string_view second, const std::vector<std::string>& except)>;
 
-// For the keys of TargetConfig that the file does not set.
-struct TargetDefaults {
-  std::size_t window = TargetConfig().window;
-  Nanoseconds gather{0};
-};
-
 // The type-specific keys of one [[target]]. Immutable. If the configuration has errors, only the validations are
 // called.
 class TargetFactory {
  public:
   virtual ~TargetFactory() = default;
+  const TargetTraits& traits() const { return traits_; }
   // Checks the keys against each other and against `inputs`, the sources whose messages can reach the target. No I/O.
   virtual void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const = 0;
   // Checks that the target does not interfere with an earlier one, which may be of any type. No I/O.
@@ -121,53 +158,35 @@ class TargetFactory {
   // The output of `holdfast target schema`.
   virtual std::optional<std::string> schema() const { return std::nullopt; }
   // Where it delivers, for the status page. It must hold no login and no URL path, which can contain a token.
-  virtual std::string address() const { return local_directory(); }
+  virtual std::string address() const { return traits_.local_directory; }
   // For `holdfast preview`. It uses the encoders of a delivery. No I/O.
   virtual TargetPreview preview(const Delivery& /*delivery*/) const { return {.destination = address()}; }
-  // The codes of failures that the key `reject_on` can turn into rejections. Alerts about them suggest that key.
-  virtual std::vector<std::string_view> rejectable_codes() const { return {}; }
-  // False if a rejection may mean that the upstream refuses everything for a while (D5).
-  virtual bool judges_each_record() const { return bundle_settings() == nullptr; }
   // Null if the target carries the record's reading_query() and kept_method(), of which one is not empty. Otherwise
   // what would make it do so, as a clause.
   virtual const char* query_advice(const Envelope& /*envelope*/) const { return nullptr; }
-  // Whether it repeats a producer's HTTP requests.
-  virtual bool relays() const { return false; }
-  // False if it writes locally, so that uplinks do not apply.
-  virtual bool uses_network() const { return true; }
-  // Where it creates files; empty if it does not.
-  virtual std::string local_directory() const { return {}; }
-  // Null unless it sends bundles. If it does and uses no network, its records travel only by stick.
-  virtual const BundleSettings* bundle_settings() const { return nullptr; }
-  // Whether small records are packed together so that each costs far less on the link than its stored size.
-  virtual bool compresses() const { return false; }
-  // Whether a delivered record can come back through one of this appliance's sources.
-  virtual bool may_loop_back() const { return false; }
-  // Whether it joins the pieces of a large file, or passes them to a gateway (forwarder/encoding/file_piece.h).
-  virtual bool takes_pieces() const { return false; }
-  // The default of TargetConfig::ignores_repeats.
-  virtual bool ignores_repeats() const { return false; }
-  // What `refill start` warns of, as a clause with its remedy; may be empty.
-  virtual std::string refill_note() const { return {}; }
-  // What to do if the records behind Outcome::is_unchecked are missing, as a clause.
-  virtual std::string unchecked_advice() const { return {}; }
+  // Whether this JSON object would get its record's time where the receiver expects that of the reading.
+  virtual bool dates(ByteView /*payload*/) const { return false; }
+  // The secrets that are in its keys, and not in files of their own.
+  virtual std::vector<std::string> configured_secrets() const { return {}; }
   // What `refill start --replace` overwrites. `invalid` with the reason if the target cannot do that.
   virtual Result<std::string> replaced_by_refill() const {
     return Error{ErrorKind::invalid, "its type cannot overwrite; delete what is wrong, and refill without the option"};
   }
-  virtual TargetDefaults defaults() const { return {}; }
-  // The records of `in_flight` requests or of one batch; zero if the type has neither key.
-  virtual std::size_t records_at_once() const { return 0; }
-  // Above zero, the records of one Target::deliver succeed or fail together, as one object. A call then gets all that
-  // have gathered, up to this number, and does not grow. After two cuts it gets half as many.
-  virtual std::size_t records_per_object() const { return 0; }
+
+ protected:
+  TargetTraits traits_;  // the constructor fills it
 };
+
+inline const TargetTraits& TargetConfig::traits() const {
+  return factory->traits();
+}
 
 // Valid only during TargetType::parse.
 struct TargetContext {
-  std::string site;    // as configured; see DueRecord::site
-  std::string name;    // of the target
-  SourceList sources;  // all of them
+  std::string site;                                 // as configured; see DueRecord::site
+  std::string name;                                 // of the target
+  SourceList sources;                               // all of them
+  std::shared_ptr<const TargetStateStore> state{};  // may be null, and may be kept
 };
 
 struct TargetType {

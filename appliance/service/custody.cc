@@ -93,14 +93,15 @@ Result<void> number_routes(const Config& config, Custody& custody) {
 std::vector<std::string> gateway_target_names(const Config& config) {
   std::vector<std::string> gateways;
   for (const TargetConfig& target : config.targets) {
-    if (target.factory->bundle_settings() != nullptr) gateways.push_back(target.name);
+    if (target.traits().gateway) gateways.push_back(target.name);
   }
   return gateways;
 }
 
 bool has_same_gateway_key(const TargetConfig& one, const TargetConfig& other) {
-  const BundleSettings *own = one.factory->bundle_settings(), *theirs = other.factory->bundle_settings();
-  if (own == nullptr || theirs == nullptr) return false;
+  const auto& own = one.traits().gateway;
+  const auto& theirs = other.traits().gateway;
+  if (!own || !theirs) return false;
   if (own->gateway_key == theirs->gateway_key) return true;
   constexpr std::size_t kLongestPublicKeyFile = 4096;
   const auto key = read_secret_text(own->gateway_key, kLongestPublicKeyFile);
@@ -139,8 +140,7 @@ HubScope hub_scope_of(const Config& config, const std::vector<RouteNumber>& rout
 std::unique_ptr<ReportMemo> open_report_memo(const Config& config, const Custody& custody) {
   std::map<std::string, HubScope> scopes;
   for (const TargetConfig& target : config.targets) {
-    if (target.factory->bundle_settings() != nullptr)
-      scopes[target.name] = hub_scope_of(config, custody.routes, target);
+    if (target.traits().gateway) scopes[target.name] = hub_scope_of(config, custody.routes, target);
   }
   return std::make_unique<ReportMemo>(*custody.spool, gateway_target_names(config), std::move(scopes));
 }
@@ -174,7 +174,7 @@ void note_serial_losses(const Config& config, LossStore& losses) {
 // Opens the state directory unless the custody has it already.
 Result<void> load_state(const Config& config, const SecretKey& key, FileSystem& spool_files, Custody& custody) {
   const bool carries = std::ranges::any_of(
-      config.targets, [](const TargetConfig& target) { return target.factory->bundle_settings() != nullptr; });
+      config.targets, [](const TargetConfig& target) { return target.traits().gateway.has_value(); });
   if (!custody.state_files) {
     auto files = open_state_directory(config.appliance.state_dir);
     if (!files) return config.uplinks.empty() && !carries ? Result<void>() : files.error();

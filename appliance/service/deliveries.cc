@@ -42,8 +42,8 @@ std::function<Nanoseconds(const DueRecord&)> expiry_of_records(const Config& con
 // Which records are a relay's requests on their way to its API (D5). The settings of another device's source are not
 // known, and a source that is not in the configuration may have been renamed.
 std::function<bool(const Envelope&)> relayed_requests(const Config& config, const TargetConfig& target) {
-  const bool to_api = target.factory->relays();
-  if (!to_api && target.factory->bundle_settings() == nullptr) return {};
+  const bool to_api = target.traits().relays;
+  if (!to_api && !target.traits().gateway) return {};
   std::set<std::string> others;
   for (const SourceConfig& source : config.sources) {
     if (!source.relays) others.insert(source.name);
@@ -81,19 +81,18 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
   forwarder.window.bytes = target.window_bytes;
   forwarder.window.drain = target.order;
   forwarder.window.keep_order = target.keep_order;
-  forwarder.window.judges_records = target.factory->judges_each_record();
+  forwarder.window.judges_records = target.traits().judges_each_record;
   forwarder.window.gather = target.gather;
-  forwarder.window.object_records = target.factory->records_per_object();
-  if (target.has_fast_link) forwarder.window.least_in_flight = target.factory->records_at_once();
-  forwarder.adapt_to_link = target.factory->uses_network();
+  forwarder.window.object_records = target.traits().records_per_object;
+  if (target.has_fast_link) forwarder.window.least_in_flight = target.traits().records_at_once;
+  forwarder.adapt_to_link = target.traits().uses_network;
   forwarder.fresh_share = target.fresh_share;
   forwarder.link = custody.uplinks->link_of(target.name);
-  if (target.factory->bundle_settings() != nullptr && target.factory->uses_network())
-    forwarder.heartbeat = kHeartbeatEvery;
+  if (target.traits().gateway && target.traits().uses_network) forwarder.heartbeat = kHeartbeatEvery;
   if (custody.losses)
     forwarder.has_unreported_loss = std::bind_front(&LossStore::has_unreported, custody.losses.get(), target.name);
   if (custody.carry) forwarder.carried = custody.carry->records_of(target.name);
-  forwarder.by_stick_only = forwarder.carried && !target.factory->uses_network();
+  forwarder.by_stick_only = forwarder.carried && !target.traits().uses_network;
   if (!custody.sent.empty()) forwarder.sent = custody.sent[place];
   if (custody.rejections) {
     forwarder.on_rejected = std::bind_front(&Rejections::note, custody.rejections.get(), forwarder.number);
@@ -110,8 +109,8 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
   }
   forwarder.screen = [times = PresentTimes(config.sources, config.appliance.site), queries = QueryScreen(config),
                       is_required = target.required, keep_order = target.keep_order,
-                      to_gateway = target.factory->bundle_settings() != nullptr,
-                      gets_credentials = gets_query_credentials(*target.factory)](DueRecord& record) {
+                      to_gateway = target.traits().gateway.has_value(),
+                      gets_credentials = target.traits().gets_query_credentials](DueRecord& record) {
     if (!gets_credentials) remove_query_credentials(record.envelope);
     if (to_gateway && (keep_order || !record.shared_order.empty())) add_order_header(record.envelope);
     queries.remove_unwanted(record);
@@ -119,7 +118,7 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
     return outcome || !is_required ? outcome : queries.hold(record.envelope);
   };
   forwarder.mask_words = [target](std::string& words, const Envelope& about) { mask_response(words, target, about); };
-  if (paces_backlog(*target.factory)) {
+  if (target.traits().paces_backlog) {
     forwarder.count_pending = [&spool = *custody.spool, name = target.name] {
       const std::vector<TargetStatus> queues = spool.status().targets;
       const auto own = std::ranges::find(queues, name, &TargetStatus::name);
@@ -155,7 +154,7 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
         return custody_.reports->is_due(target.name, health_for(target), custody_.times.get());
       };
     }
-    if (target.factory->may_loop_back()) forwarder.on_read = options.on_read_for_loop;
+    if (target.traits().may_loop_back) forwarder.on_read = options.on_read_for_loop;
     if (activity != nullptr) forwarder.on_working = std::bind_front(&Activity::set_working, activity);
     auto made = config.takes_custody
                     ? make_hub_target(target, writers_.emplace_back(config.appliance.site, target.name))
@@ -174,7 +173,7 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     };
     const TargetStorage storage{custody.spool.get(), forwarder.number, custody.state_files.get()};
     // A local target may need the hub's clock. Another gateway must not be asked for messages.
-    const bool is_other_gateway = target.factory->bundle_settings() != nullptr && !target.takes_messages;
+    const bool is_other_gateway = target.traits().gateway && !target.takes_messages;
     const auto downlink = is_other_gateway ? nullptr : forwarder.downlink;
     made->set_device({[this, &target] { return health_for(target); },
                       [&spool = *custody.spool] { return spool.next_sequence(); }, confirmed, storage, note_receipt,

@@ -36,7 +36,7 @@ void add_endpoints(ApplianceStatus& status, const Config& config) {
     const TargetConfig& target = config.targets[index];
     status.targets[index].type = target.type;
     status.targets[index].address = target.factory->address();
-    status.targets[index].rejectable_codes = target.factory->rejectable_codes();
+    status.targets[index].rejectable_codes = target.traits().rejectable_codes;
     status.targets[index].login_files = target.login_files;
   }
 }
@@ -106,7 +106,7 @@ void Service::start_loops(const std::set<std::string>& paused, RunningSources& s
   options.activity = &activity_;
   options.on_read_for_loop = [this](const DueRecord& record) { source_starter_.note_output(record); };
   const bool reports = std::ranges::any_of(config_.targets, [](const TargetConfig& target) {
-    return target.factory->bundle_settings() != nullptr && target.factory->uses_network();
+    return target.traits().gateway && target.traits().uses_network;
   });
   for (std::size_t place = 0; reports && place < config_.sources.size(); ++place) {
     if (has_input_to_read(config_.sources[place])) first_reads_.push_back(place);

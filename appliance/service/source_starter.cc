@@ -8,7 +8,6 @@
 #include "appliance/intake/state/source_ids.h"
 #include "appliance/intake/state/source_state.h"
 #include "appliance/service/config/route_reach.h"
-#include "forwarder/reading/dating_target.h"
 #include "forwarder/settings/environment.h"
 
 namespace holdfast {
@@ -17,8 +16,7 @@ namespace {
 std::vector<std::shared_ptr<const PointKeys>> point_keys_for(const Config& config, const SourceConfig& source) {
   std::vector<std::shared_ptr<const PointKeys>> all;
   for (const TargetConfig& target : config.targets) {
-    const auto* dating = dynamic_cast<const DatingTarget*>(target.factory.get());
-    auto keys = dating != nullptr ? dating->point_keys() : nullptr;
+    auto keys = target.traits().point_keys;
     if (keys != nullptr && reaches(config, source, target)) all.push_back(std::move(keys));
   }
   return all;

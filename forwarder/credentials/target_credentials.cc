@@ -65,11 +65,6 @@ void mask_with_parts(std::string& text, std::string_view secret) {
 
 }  // namespace
 
-bool gets_query_credentials(const TargetFactory& factory) {
-  const auto* repeating = dynamic_cast<const RepeatsRequests*>(&factory);
-  return factory.bundle_settings() != nullptr || (repeating != nullptr && repeating->passes_query());
-}
-
 void mask_secret(std::string& text, std::string_view secret) {
   if (text.empty()) return;
   secret = trim_ends(secret, kWhiteSpace);
@@ -88,9 +83,8 @@ void mask_record_credentials(std::string& text, const Envelope& envelope) {
 
 std::vector<std::string> secrets_of_target(const TargetConfig& target) {
   constexpr std::size_t kLongestLoginFile = std::size_t{64} << 10;
-  const auto* repeating = dynamic_cast<const RepeatsRequests*>(target.factory.get());
   std::vector<std::string> secrets;
-  if (repeating != nullptr) secrets = repeating->configured_secrets();
+  if (target.factory != nullptr) secrets = target.factory->configured_secrets();
   for (const std::string& path : target.login_files) {
     if (auto text = read_secret_text(path, kLongestLoginFile)) secrets.push_back(*std::move(text));
   }

@@ -1,4 +1,4 @@
-// Keeps credentials from targets that do not pass a request on, and out of the text of a target's response.
+// Keeps credentials out of the text of a target's response.
 //
 // Threads: any.
 #pragma once
@@ -10,20 +10,6 @@
 #include "forwarder/target_type.h"
 
 namespace holdfast {
-
-// A second base class for the TargetFactory of a type that can repeat a producer's request.
-class RepeatsRequests {
- public:
-  virtual ~RepeatsRequests() = default;
-  // Whether its URL has the producer's whole query.
-  virtual bool passes_query() const = 0;
-  // The secrets that are in its configuration, and not in files of their own.
-  virtual std::vector<std::string> configured_secrets() const = 0;
-};
-
-// If not, the caller uses remove_query_credentials() before the target sees a record. A gateway gets them, because its
-// own targets may need them.
-bool gets_query_credentials(const TargetFactory& factory);
 
 // Replaces the secret with ***, also its parts, its beginning and its usual encodings. The secret may be the value of a
 // header, a login or a whole file. A part of under four characters stays.

@@ -35,7 +35,7 @@ Uplinks::Uplinks(std::span<const UplinkConfig> uplinks, std::span<const TargetCo
       CHECK(listed.back() != nullptr);
     }
     links_[target.name] = std::make_shared<TargetLink>(target.name, std::move(listed), named_interfaces, environment,
-                                                       target.factory && target.factory->compresses());
+                                                       target.factory && target.traits().compresses);
   }
 }
 

@@ -19,14 +19,11 @@ constexpr int kMostSteps = 2'000'000;         // in a seed
 // Tells Uplinks that the target compresses.
 class CompressingFactory : public TargetFactory {
  public:
+  CompressingFactory() { traits_.gateway.emplace(); }
   void validate(const TargetConfig&, SourceList, Findings&) const override {}
   void check_environment(const KeyLines&, Findings&) const override {}
   std::unique_ptr<Target> create() const override { return nullptr; }
   CertifiedTarget for_certification(const std::string&) const override { return {}; }
-  const BundleSettings* bundle_settings() const override { return &settings_; }
-
- private:
-  BundleSettings settings_;
 };
 
 class Device {

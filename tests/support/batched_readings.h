@@ -63,7 +63,7 @@ inline BatchedReadings send_batched_readings(std::uint64_t count, Strategy keys)
   options.window.records = config.window;
   options.window.bytes = config.window_bytes;
   options.window.gather = config.gather;
-  options.window.object_records = config.factory->records_per_object();
+  options.window.object_records = config.traits().records_per_object;
   Forwarder forwarder(*spool, *target, clock, options, 1);
 
   Readings readings(kInterval);

@@ -188,7 +188,7 @@ int target_schema(const CommonOptions& options, const std::string& name, const s
   const TargetConfig* target = find_target(loaded.config, name);
   if (target == nullptr) {
     say(fmt::format("holdfast: target \"{}\" not found in {}", name, options.config));
-  } else if (const auto* tables = dynamic_cast<const HasTables*>(target->factory.get())) {
+  } else if (const auto* tables = target->traits().tables) {
     const auto schema = tables->schema_for(schema_request(loaded.config, table));
     if (!schema) return fail(schema.error(), kExitUsage);
     put(*schema);

@@ -263,8 +263,8 @@ void add_sites_of_config(const std::string& file, SitesByKey& sites) {
     return;
   }
   for (const TargetConfig& target : loaded.config.targets) {
-    const BundleSettings* settings = target.factory->bundle_settings();
-    if (settings == nullptr) continue;
+    const auto& settings = target.traits().gateway;
+    if (!settings) continue;
     if (const auto own = read_key_pair_file(settings->key_file))
       sites[to_hex(own->public_key().id())] = loaded.config.appliance.site;
   }

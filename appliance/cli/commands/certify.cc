@@ -211,7 +211,7 @@ int run_certify(const CertifyOptions& options) {
   auto meant = read_options(options, loaded.config);
   if (!meant.ok()) return refuse(meant.error().text);
   if (options.subject.empty()) meant->subject = storable_subject(*target, meant->subject);
-  if (const auto became = become_writer_of(target->factory->local_directory(), loaded.config); !became)
+  if (const auto became = become_writer_of(target->traits().local_directory, loaded.config); !became)
     return refuse(became.error().text);
   if (!options.remove.empty()) return remove_earlier(options, *target, *meant);
 

@@ -55,7 +55,7 @@ Result<ImageLayout> open_image_layout(const Config& config, const std::string& c
                                  std::filesystem::absolute(config_file + kStateMarkerSuffix, error)};
   std::set<std::string> device_keys;
   for (const TargetConfig& target : config.targets) {
-    if (const BundleSettings* bundles = target.factory->bundle_settings()) device_keys.insert(bundles->key_file);
+    if (const auto& bundles = target.traits().gateway) device_keys.insert(bundles->key_file);
   }
   paths.insert(paths.end(), device_keys.begin(), device_keys.end());
   std::vector<FilePlace> places;

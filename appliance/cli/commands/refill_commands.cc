@@ -106,8 +106,9 @@ class RefillCommand {
       say("holdfast: note: the clock is not synchronised; if it is not " + wall_text(now.count()) +
           " now, start the refill again with dates in place of ages");
     const TargetConfig* target = target_named(arguments_.target);
-    if (code == kExitGood && target != nullptr && !target->factory->refill_note().empty())
-      say("holdfast: note: " + target->factory->refill_note());
+    const HasTables* tables = target == nullptr ? nullptr : target->traits().tables;
+    if (code == kExitGood && tables != nullptr && !tables->refill_note().empty())
+      say("holdfast: note: " + tables->refill_note());
     return code;
   }
 
@@ -144,7 +145,7 @@ class RefillCommand {
 
   // A refill can be requested while its target is away. Only the service may use an uplink.
   static Result<void> check_tables(const TargetConfig& target) {
-    const auto* tables = dynamic_cast<const HasTables*>(target.factory.get());
+    const auto* tables = target.traits().tables;
     if (tables == nullptr) return {};
     const Result<void> checked =
         target.uplinks.empty() ? tables->check_replacement() : Error{ErrorKind::unavailable, "the target has uplinks"};
@@ -159,7 +160,7 @@ class RefillCommand {
   // If the target cannot be asked, a missing grant makes the refill incomplete.
   Result<void> check_lookup_grants() const {
     const TargetConfig* target = target_named(arguments_.target);
-    const auto* tables = target == nullptr ? nullptr : dynamic_cast<const HasTables*>(target->factory.get());
+    const auto* tables = target == nullptr ? nullptr : target->traits().tables;
     if (tables == nullptr || !target->uplinks.empty()) return {};
     const auto grants = tables->missing_lookup_grants();
     if (!grants || grants->empty()) return {};
@@ -244,7 +245,7 @@ class RefillCommand {
   void add_advice() {
     for (Json& one : refills_) {
       const TargetConfig* target = one["unchecked"].flag() ? target_named(joined_texts(one["targets"])) : nullptr;
-      const std::string advice = target == nullptr ? "" : target->factory->unchecked_advice();
+      const std::string advice = target == nullptr ? "" : target->traits().unchecked_advice;
       if (!advice.empty()) one.set("detail", one["detail"].text() + ": " + advice);
     }
   }

@@ -47,9 +47,9 @@ Result<const TargetConfig*> find_replay_target(const Config& config, const std::
   const TargetConfig* target = find_target(config, name);
   if (target == nullptr)
     return refuse("not found; configured targets: " + join_each(config.targets, ", ", &TargetConfig::name));
-  if (target->factory->records_per_object() > 0)
+  if (target->traits().records_per_object > 0)
     return refuse("format = \"batches\" needs a spool to avoid duplicates; use a target with another format");
-  if (target->factory->bundle_settings() != nullptr && !target->factory->uses_network())
+  if (target->traits().gateway && !target->traits().uses_network)
     return refuse("its records travel by stick; take the files to the hub, and replay them there");
   return target;
 }
@@ -164,11 +164,11 @@ int run_replay(const CommonOptions& common, const ReplayOptions& options) {
   const auto found = find_replay_target(loaded.config, options.target);
   if (!found) return fail(found.error(), kExitUsage);
   TargetConfig target = **found;
-  const WriterName writer("replay", target.factory->local_directory());
+  const WriterName writer("replay", target.traits().local_directory);
   if (auto own = target.factory->for_writer(writer.text())) target.factory = std::move(own);
   auto inputs = open_replay_inputs(options.files);
   if (!inputs) return fail(inputs.error(), kExitUsage);
-  if (const auto became = become_writer_of(target.factory->local_directory(), loaded.config); !became)
+  if (const auto became = become_writer_of(target.traits().local_directory, loaded.config); !became)
     return fail(became.error(), kExitUsage);
   if (!target.uplinks.empty()) say("holdfast: warning: a replay ignores the hours, rates and budgets of uplinks");
   (void)std::signal(SIGPIPE, SIG_IGN);
@@ -186,10 +186,10 @@ int run_replay(const CommonOptions& common, const ReplayOptions& options) {
   if (!result) return fail(result.error(), kExitTemporary);
   const std::uint64_t unchecked = replayer.counts().unchecked;
   if (unchecked > 0)
-    say(fmt::format(
-        "holdfast: the target took {} as already there, which holdfast could not check: {}", records_text(unchecked),
-        target.factory->bundle_settings() == nullptr ? target.factory->unchecked_advice()
-                                                     : "run `holdfast replay` at the hub, with its configuration"));
+    say(fmt::format("holdfast: the target took {} as already there, which holdfast could not check: {}",
+                    records_text(unchecked),
+                    !target.traits().gateway ? target.traits().unchecked_advice
+                                             : "run `holdfast replay` at the hub, with its configuration"));
   const std::uint64_t known = replayer.counts().known_to_hub;
   if (known > 0)
     say(

@@ -11,7 +11,6 @@
 #include "forwarder/credentials/target_credentials.h"
 #include "forwarder/delivery/unexpected_duplicate.h"
 #include "forwarder/producer_request.h"
-#include "forwarder/target_tables.h"
 #include "spool/record/identity.h"
 
 namespace holdfast {
@@ -27,7 +26,7 @@ Replayer::Replayer(const TargetConfig& config, OnRejected on_rejected)
     : config_(config), on_rejected_(std::move(on_rejected)), target_(make_target(config)), lookup_id_(new_refill_id()) {
   target_->ignore_priorities();
   // An offer of parts cannot ask for the hub's count of repeats, but a bundle before it can. flush() reports a failure.
-  if (config.factory->bundle_settings() != nullptr) (void)target_->probe();
+  if (config.traits().gateway) (void)target_->probe();
 }
 
 // D15.
@@ -41,8 +40,8 @@ Result<void> Replayer::wait_for_pace(const DueRecord& record) {
 }
 
 Result<void> Replayer::add(DueRecord record, std::string location) {
-  if (!gets_query_credentials(*config_.factory)) remove_query_credentials(record.envelope);
-  if (paces_backlog(*config_.factory)) HOLDFAST_TRY(wait_for_pace(record));
+  if (!config_.traits().gets_query_credentials) remove_query_credentials(record.envelope);
+  if (config_.traits().paces_backlog) HOLDFAST_TRY(wait_for_pace(record));
   // The broker may retain a newer value by now.
   if (config_.type == "mqtt")
     std::erase_if(record.envelope.headers, [](const Header& header) { return header.name == kMqttRetainHeader; });
@@ -84,14 +83,14 @@ Result<void> Replayer::flush() {
 // A table looks for its rows only for a refill's copies (K13). That can be slow, so only known records become copies.
 void Replayer::note_accepted(Entry& entry, const Outcome& outcome) {
   const bool is_duplicate = outcome.kind == OutcomeKind::duplicate;
-  entry.needs_lookup = is_duplicate && outcome.is_unchecked && entry.record.refill == 0 &&
-                       dynamic_cast<const HasTables*>(config_.factory.get()) != nullptr;
+  entry.needs_lookup =
+      is_duplicate && outcome.is_unchecked && entry.record.refill == 0 && config_.traits().tables != nullptr;
   entry.is_finished = !entry.needs_lookup;
   if (entry.needs_lookup) return;
   ++(is_duplicate || outcome.is_repeat_at_hub ? counts_.duplicates : counts_.delivered);
   // A receipt does not say how the gateway's targets have recognised a duplicate.
-  const bool is_unchecked = outcome.is_unchecked || may_be_other_message(entry.record, outcome) ||
-                            config_.factory->bundle_settings() != nullptr;
+  const bool is_unchecked =
+      outcome.is_unchecked || may_be_other_message(entry.record, outcome) || config_.traits().gateway.has_value();
   if (outcome.is_repeat_at_hub) {
     ++counts_.known_to_hub;
   } else if (is_duplicate && is_unchecked) {

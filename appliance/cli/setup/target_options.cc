@@ -64,7 +64,7 @@ TableReport set_up_tables(const InitOptions& options, const Config& config, cons
                           const std::string& table, const Ask& ask) {
   const TargetConfig* found = find_target(config, target);
   if (found == nullptr || !can_create_tables(*found) || (!options.create_table && !can_confirm())) return {};
-  const auto& tables = dynamic_cast<const HasTables&>(*found->factory);
+  const HasTables& tables = *found->traits().tables;
   const SchemaRequest request = schema_request(config, table);
   TableReport report = tables.create_tables(request, [&](const std::string& names) {
     return options.create_table ||

@@ -53,7 +53,7 @@ RelayTarget::RelayTarget(const TargetConfig& config, std::unique_ptr<Target> tar
       missed_(std::move(missed)),
       window_(config.window, config.window_bytes, std::bind_front(&RelayTarget::observe, this), lane_pauses_) {
   if (!required_) missed_->add(name_, 0);
-  if (!gets_query_credentials(*factory_)) window_.withhold_query_credentials();
+  if (!config.traits().gets_query_credentials) window_.withhold_query_credentials();
   target_->let_grow([this] {
     take_offers();
     return window_.grow(Progress::now());
@@ -284,7 +284,7 @@ void RelayTarget::observe(const RelayWork& work, const RelayWork::Item& item, Ou
   const DueRecord& record = bundle.content.records[item.place];
   const KeyId device = bundle.channel.device();
   mask_response(outcome.words, config_, record.envelope);
-  outcome.judges_record = outcome.kind == OutcomeKind::rejected && factory_->judges_each_record();
+  outcome.judges_record = outcome.kind == OutcomeKind::rejected && config_.traits().judges_each_record;
   if (required_ && is_final_at_once(outcome)) partly_stored_.add(device, record, outcome);
   const bool is_unproven =
       outcome.kind == OutcomeKind::rejected && !is_final_at_once(outcome) && !proof_.note_rejected(record.key);

@@ -61,7 +61,7 @@ class RelayUnloadSink final : public UnloadSink {
 std::unique_ptr<UnloadSink> make_relay_sink(const GatewayConfig& config, const std::optional<FileUser>& writer,
                                             CarryReport& report) {
   const auto prepare_thread = [writer](const TargetConfig& target) {
-    if (writer && !target.factory->local_directory().empty()) access_files_as(*writer);
+    if (writer && !target.traits().local_directory.empty()) access_files_as(*writer);
   };
   auto relay = std::make_unique<Relay>(config, RelayMode::plain, make_target, prepare_thread);
   return std::make_unique<RelayUnloadSink>(config, std::move(relay), report);

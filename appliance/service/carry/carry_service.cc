@@ -36,7 +36,7 @@ constexpr Nanoseconds kPartFileAbandonedAfter = std::chrono::minutes(5);  // its
 std::map<std::string, Nanoseconds> resend_times(const Config& config) {
   std::map<std::string, Nanoseconds> times;
   for (const TargetConfig& target : config.targets) {
-    if (const BundleSettings* settings = target.factory->bundle_settings()) times[target.name] = settings->resend_after;
+    if (const auto& settings = target.traits().gateway) times[target.name] = settings->resend_after;
   }
   return times;
 }
@@ -128,7 +128,7 @@ CarryService::CarryService(const Config& config, const std::vector<TargetNumber>
       gateways_([&] {
         std::vector<Gateway> gateways;
         for (std::size_t place = 0; place < config.targets.size(); ++place) {
-          if (config.targets[place].factory->bundle_settings() != nullptr)
+          if (config.targets[place].traits().gateway)
             gateways.push_back({config.targets[place], numbers[place], sent.at(place)});
         }
         return gateways;
@@ -186,7 +186,7 @@ DueCursor CarryService::cursor_after(Priority priority, Sequence sequence) {
 
 // The key files are read for each command, so that a replaced key needs no reload.
 Result<Channel> CarryService::channel_to(const TargetConfig& target) {
-  const BundleSettings& settings = *target.factory->bundle_settings();
+  const BundleSettings& settings = *target.traits().gateway;
   const auto own = read_key_pair_file(settings.key_file);
   if (!own) return with_kind(ErrorKind::invalid, own.error());
   const auto gateway = read_public_key_file(settings.gateway_key);
@@ -440,7 +440,7 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
   bool full = false;   // the caller stops, because the position is past records that were left out
   Json::List skipped;  // a record that does not fit must not keep smaller ones off the stick (D1)
   while (!records.empty()) {
-    message = seal_records(*channel, origin, records, target.factory->bundle_settings()->compress);
+    message = seal_records(*channel, origin, records, target.traits().gateway->compress);
     if (message.size() <= max_bytes && !closes_file_left_behind(records.front())) break;
     if (records.size() > 1) {
       records = records.first(records.size() / 2);
@@ -492,7 +492,7 @@ Result<Json> CarryService::make_report(const Premises& premises, const Json& arg
   const auto gateway = find_gateway(arguments["target"].text());
   if (!gateway) return gateway.error();
   const TargetConfig& target = (*gateway)->config;
-  const BundleSettings& settings = *target.factory->bundle_settings();
+  const BundleSettings& settings = *target.traits().gateway;
   const auto channel = channel_to(target);
   if (!channel) return channel.error();
   const auto claim = claim_of_device(settings.key_file, settings.gateway_key, site_);

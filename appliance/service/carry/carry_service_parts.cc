@@ -95,8 +95,8 @@ Result<Json> CarryService::offer_record(const Json& arguments) {
   StickTimes times(times_.get(), gateway.number);
   HOLDFAST_TRY(times.stamp(due->front()));
   if (present_times_.apply(due->front())) return offer_state("gone");
-  auto file = std::make_unique<PartFile>(*channel, origin, std::move(due->front()),
-                                         gateway.config.factory->bundle_settings()->compress);
+  auto file =
+      std::make_unique<PartFile>(*channel, origin, std::move(due->front()), gateway.config.traits().gateway->compress);
   if (arguments["again"].flag()) HOLDFAST_TRY(parts_.release(target, sequence));
   const CarriedParts::Plan plan = parts_.plan(list.load, sequence, file->transfer(), file->size());
   if (plan.to_load.empty() && plan.is_under_way) return offer_state("carried");

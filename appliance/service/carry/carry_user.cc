@@ -91,7 +91,7 @@ Result<std::optional<FileUser>> prepare_file_user(const Config& config, const st
   std::optional<UserAccount> found;
   if (!named.empty() && !account_by_name(named, 0)) return file_user_error("--user " + named + " is not a known user");
   for (const TargetConfig& target : config.targets) {
-    const std::string path = target.factory->local_directory();
+    const std::string path = target.traits().local_directory;
     struct stat directory{};
     if (path.empty() || ::stat(path.c_str(), &directory) != 0) continue;  // the target reports a missing directory
     auto account = named.empty() ? writer_of(directory) : account_by_name(named, directory.st_gid);

@@ -19,7 +19,6 @@
 #include "appliance/service/config/target_state_file.h"
 #include "appliance/intake/state/source_ids.h"
 #include "appliance/intake/sources/registry.h"
-#include "forwarder/drain_pace.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/reading/source_time.h"
 #include "forwarder/settings/environment.h"
@@ -294,27 +293,24 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
   for (const SourceConfig& source : config.sources) sources.push_back(&source);
   target.takes_messages =
       !target.name.empty() && std::ranges::count(config.sources, target.name, &SourceConfig::gateway_target) > 0;
-  const TargetContext context{config.appliance.site, target.name, sources};
+  const TargetContext context{config.appliance.site, target.name, sources,
+                              target_state_file(config.appliance.state_dir, target.name)};
   read_type_keys(in, named != nullptr, [&](ConfigTable& keys) {
     ConfiguredPaths paths;
-    std::unique_ptr<TargetFactory> factory = type.parse(keys, context);
+    target.factory = type.parse(keys, context);
     target.login_files = login_files_among(paths.all());
-    if (auto* stateful = dynamic_cast<KeepsTargetState*>(factory.get()))
-      stateful->set_state(target_state_file(config.appliance.state_dir, target.name));
-    target.factory = std::move(factory);
   });
-  if (!in.has("window")) target.window = target.factory->defaults().window;
+  if (!in.has("window")) target.window = target.traits().defaults.window;
   // An alarm must not wait behind a paced backlog.
-  if (!in.has("order") && paces_backlog(*target.factory)) target.order = Drain::priority;
-  if (!in.has("gather")) target.gather = target.factory->defaults().gather;
-  if (!in.has("ignores_repeats")) target.ignores_repeats = target.factory->ignores_repeats();
-  if (in.has("ignores_repeats") && target.factory->bundle_settings() != nullptr)
+  if (!in.has("order") && target.traits().paces_backlog) target.order = Drain::priority;
+  if (!in.has("gather")) target.gather = target.traits().defaults.gather;
+  if (!in.has("ignores_repeats")) target.ignores_repeats = target.traits().ignores_repeats;
+  if (in.has("ignores_repeats") && target.traits().gateway)
     in.complain("ignores_repeats", "does not apply to a gateway; set it on the hub's targets", "type");
   // Several bundles must be in flight, each large enough to compress well. 5,120 readings fill 1 Mbit/s at a round trip
   // of 600 ms. An uplink may charge for those that are sent again after a cut.
-  if (target.factory->bundle_settings() != nullptr && !in.has("window"))
-    target.window = target.uplinks.empty() ? 5120 : 4096;
-  if (!target.uplinks.empty() && !target.factory->uses_network())
+  if (target.traits().gateway && !in.has("window")) target.window = target.uplinks.empty() ? 5120 : 4096;
+  if (!target.uplinks.empty() && !target.traits().uses_network)
     in.complain("uplinks", "does not apply, because this type of target does not use the network; remove it", "type");
   target.unset_variable = in.unset_variable();
   return target;

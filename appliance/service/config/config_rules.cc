@@ -74,7 +74,7 @@ void check_hub_route(const Config& config, const RouteConfig& route, const Sourc
   for (const std::string& name : route.targets) {
     const TargetConfig* target = find_target(config, name);
     if (target == nullptr) continue;
-    if (target->factory->bundle_settings() != nullptr) {
+    if (target->traits().gateway) {
       findings.error(
           route.lines, "targets",
           "would send the hub's messages back to a gateway; remove \"" + name + "\", and name a local target");
@@ -84,7 +84,7 @@ void check_hub_route(const Config& config, const RouteConfig& route, const Sourc
 
 void check_hub_source(const Config& config, const SourceConfig& hub, Findings& findings) {
   const TargetConfig* gateway = find_target(config, hub.gateway_target);
-  if (gateway == nullptr || gateway->factory->bundle_settings() == nullptr || !gateway->factory->uses_network())
+  if (gateway == nullptr || !gateway->traits().gateway || !gateway->traits().uses_network)
     findings.error(hub.lines, "target", "must be the name of a [[target]] with type = \"gateway\" and a url");
   bool is_named = false;
   for (const RouteConfig& route : config.routes) {
@@ -254,7 +254,7 @@ void check_omitted_payloads(const Config& config, const RouteConfig& route, Find
 void check_targets_of_pieces(const Config& config, const SourceConfig& source, Findings& findings) {
   for (const TargetConfig& target : config.targets) {
     if (!reaches(config, source, target)) continue;
-    if (target.factory->takes_pieces()) {
+    if (target.traits().takes_pieces) {
       if (target.required) continue;
       findings.warning(source.lines, "pieces_above",
                        "sends pieces to the optional target " + in_quotes(target.name) +
@@ -312,7 +312,7 @@ void check_keep_order(const TargetConfig& target, Findings& findings) {
     findings.error(target.lines, "keep_order",
                    "conflicts with fresh_share, which lets new records pass older ones; keep one of them",
                    "fresh_share");
-  if (target.factory->bundle_settings() != nullptr && !target.factory->uses_network()) {
+  if (target.traits().gateway && !target.traits().uses_network) {
     findings.error(target.lines, "keep_order",
                    "requires url, because records on a stick can arrive in any order; set url or remove keep_order");
   }

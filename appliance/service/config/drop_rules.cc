@@ -93,7 +93,7 @@ std::vector<ProtectedPath> protected_paths(const Config& config, const ConfigPla
   add(path, places.directory, "the directory of the configuration file");
   add(path, places.file, "the directory of the configuration file");
   for (const TargetConfig& target : config.targets)
-    add(tree, target.factory->local_directory(), fmt::format("the directory of target \"{}\"", target.name));
+    add(tree, target.traits().local_directory, fmt::format("the directory of target \"{}\"", target.name));
   for (const ConfiguredPath& named : places.named) {
     if (is_drop_directory_key(config, named)) continue;
     paths.push_back(

@@ -192,7 +192,7 @@ TargetConfig read_relay_target(ConfigTable& in, GatewayConfig& config, const Cla
   context.appliance.site = writer ? writer->text() : config.appliance.site;
   context.appliance.state_dir = config.state_dir;
   TargetConfig target = read_target(in, context);
-  if (target.factory->records_per_object() > 0)
+  if (target.traits().records_per_object > 0)
     in.complain("format", "\"batches\" needs a [spool] in which records can gather; add one, or use another format");
   if (!in.has("window")) target.window = kGatewayWindow;
   if (!in.has("backlog_bytes")) target.backlog.bytes = kGatewayBacklogBytes;
@@ -203,7 +203,7 @@ TargetConfig read_relay_target(ConfigTable& in, GatewayConfig& config, const Cla
 void read_gateway_target(ConfigTable& in, GatewayConfig& config, const ClaimWriter& claim, Findings& findings) {
   refuse_device_keys(in, {"uplinks"}, "where each device decides what to send and when");
   TargetConfig target = config.takes_custody ? read_custody_target(in, config) : read_relay_target(in, config, claim);
-  if (target.factory->bundle_settings() != nullptr)
+  if (target.traits().gateway)
     in.complain("type", "a gateway cannot deliver to another gateway; name the final destination");
   // An archive skips its indexes by their range of spool sequences, and the ranges of devices overlap.
   if (target.type == "file" && in.written("format") == "ndjson")

@@ -9,7 +9,6 @@
 #include "appliance/intake/present_files.h"
 #include "appliance/service/config/route_reach.h"
 #include "forwarder/net/bounded_call.h"
-#include "forwarder/reading/dating_target.h"
 #include "forwarder/reading/source_time.h"
 
 namespace holdfast {
@@ -41,8 +40,7 @@ void check_unread_time(const Config& config, const SourceConfig& source, const S
   const std::optional<UnreadTime> time = found.value_or(std::nullopt);
   if (!time) return;
   const auto dating = std::ranges::find_if(config.targets, [&](const TargetConfig& target) {
-    const auto* factory = dynamic_cast<const DatingTarget*>(target.factory.get());
-    return factory != nullptr && reaches(config, source, target) && factory->dates(as_bytes(time->payload));
+    return reaches(config, source, target) && target.factory->dates(as_bytes(time->payload));
   });
   if (dating == config.targets.end()) return;
   findings.error(

@@ -46,7 +46,7 @@ void warn_of_unlimited_targets(const Config& config, Findings& findings) {
       config.uplinks, [](const UplinkConfig& uplink) { return uplink.budget || !uplink.hours.always_open(); });
   if (limited == config.uplinks.end()) return;
   for (const TargetConfig& target : config.targets) {
-    if (!target.uplinks.empty() || !target.factory->uses_network() || !is_on_another_host(target)) continue;
+    if (!target.uplinks.empty() || !target.traits().uses_network || !is_on_another_host(target)) continue;
     findings.warning(target.lines, "uplinks",
                      "is not set, so target \"" + target.name + "\" ignores the limits of uplink \"" + limited->name +
                          "\"; list that uplink or, for a target on the local network, an [[uplink]] without limits");

@@ -172,7 +172,7 @@ Result<void> LocalRefills::load() {
   refills_ = *loaded;
   for (StoredRefill& refill : refills_) {
     const TargetConfig* target = find_target(environment_.config, refill.target);
-    if (keeps() && target != nullptr && (target->factory->bundle_settings() != nullptr) == refill.is_from_hub) continue;
+    if (keeps() && target != nullptr && target->traits().gateway.has_value() == refill.is_from_hub) continue;
     refill.is_followed = false;
     refill.was_unconfigured = refill.was_unconfigured || is_unfinished(refill);
     // Copies that cannot be removed now stay queued like other records.
@@ -347,7 +347,7 @@ std::vector<RefillStatus> LocalRefills::list() const {
     if (is_outdated(refill, now)) continue;
     RefillStatus& status = all.emplace_back(status_of_refill(refill, environment_.spool.site()));
     const TargetConfig* target = find_target(environment_.config, refill.target);
-    if (target != nullptr && target->factory->ignores_repeats()) status.already_there = refill.already_there;
+    if (target != nullptr && target->traits().ignores_repeats) status.already_there = refill.already_there;
     if (is_unfinished(refill)) status.wait = std::exchange(wait, RefillWait::queue);
     if (status.wait != RefillWait::none)
       status.detail = refill_wait_text(status.wait, *std::ranges::find_if(refills_, is_unfinished));

@@ -31,8 +31,7 @@ Result<void> check_refill_target(const std::vector<TargetConfig>& targets, const
   };
   const auto target = std::ranges::find(targets, name, &TargetConfig::name);
   if (target == targets.end()) return refuse("not found; `holdfast target list` shows the names");
-  if (target->factory->bundle_settings() != nullptr)
-    return refuse("is a gateway; ask at the hub, with `holdfast refill start --site SITE`");
+  if (target->traits().gateway) return refuse("is a gateway; ask at the hub, with `holdfast refill start --site SITE`");
   if (target->ignores_repeats || allow_repeats) return {};
   return refuse(
       "may store a repeated record twice, or let it replace a newer one. If it does neither, set ignores_repeats = "

@@ -48,7 +48,7 @@ Nanoseconds next_contact_over(const ApplianceStatus& status, const UplinkStatus&
 // A vehicle can leave the range of any of its uplinks, so the slowest one counts.
 std::optional<std::chrono::seconds> next_contact(const ApplianceStatus& status, const TargetConfig& target,
                                                  std::span<const UplinkConfig> uplinks) {
-  if (!target.factory->uses_network()) return std::nullopt;
+  if (!target.traits().uses_network) return std::nullopt;
   std::optional<Nanoseconds> latest;
   if (target.uplinks.empty()) latest = kHeartbeatEvery + kHeartbeatSlack;
   for (const UplinkStatus& uplink : status.uplinks) {

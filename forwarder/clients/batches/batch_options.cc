@@ -6,8 +6,10 @@
 
 namespace holdfast {
 
-TargetDefaults BatchOptions::defaults() const {
-  return {std::max(records, BatchOptions().records), std::chrono::minutes(10)};
+void BatchOptions::apply_to(TargetTraits& traits) const {
+  traits.defaults = {std::max(records, BatchOptions().records), std::chrono::minutes(10)};
+  traits.records_per_object = records;
+  traits.ignores_repeats = false;
 }
 
 TargetPreview BatchOptions::preview(const Delivery& delivery, const std::string& prefix) const {

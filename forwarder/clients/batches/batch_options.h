@@ -15,7 +15,7 @@ struct BatchOptions {
   Compression compression = Compression::gzip;
   std::size_t records = 10'000;  // in one object, at most
 
-  TargetDefaults defaults() const;
+  void apply_to(TargetTraits& traits) const;
   TargetPreview preview(const Delivery& delivery, const std::string& prefix = {}) const;
 };
 

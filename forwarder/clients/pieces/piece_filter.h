@@ -35,7 +35,7 @@ std::unique_ptr<Target> hold_pieces(std::unique_ptr<Target> target);
 
 // For a hub, which cannot check beforehand what its devices send.
 inline std::unique_ptr<Target> hold_pieces_unless_taken(std::unique_ptr<Target> target, const TargetFactory& factory) {
-  return factory.takes_pieces() ? std::move(target) : hold_pieces(std::move(target));
+  return factory.traits().takes_pieces ? std::move(target) : hold_pieces(std::move(target));
 }
 
 }  // namespace holdfast

@@ -23,7 +23,7 @@ struct WindowOptions {
   // Above zero, each call of Target::deliver is one object of at most so many records, and does not grow (D6).
   std::size_t object_records = 0;
   RecordLimit* limit = nullptr;  // outlives the forwarder; null: all records are sent
-  bool judges_records = false;   // see TargetFactory::judges_each_record()
+  bool judges_records = false;   // see TargetTraits::judges_each_record
 };
 
 // Enough to read a record again.

@@ -56,9 +56,10 @@ class CoherenceTargetFactory final : public TargetFactory {
                                      {"active-async", CoherencePersistence::active_async},
                                      {"on-demand", CoherencePersistence::on_demand}});
     in.bytes("max_message_bytes", options_.max_message_bytes, 64U << 10U, 256U << 20U);
+    traits_ = {.records_at_once = options_.client.window,
+               .ignores_repeats = options_.on_existing != OnExisting::replace};
   }
 
-  bool ignores_repeats() const override { return options_.on_existing != OnExisting::replace; }
   std::string address() const override { return http_origin_text(options_.url); }
 
   void validate(const TargetConfig& target, SourceList /*inputs*/, Findings& findings) const override {
@@ -88,7 +89,6 @@ class CoherenceTargetFactory final : public TargetFactory {
     check_secret(options_.proxy_login_file, "proxy_login_file", lines, findings, SecretKind::password);
   }
 
-  std::size_t records_at_once() const override { return options_.client.window; }
   std::unique_ptr<Target> create() const override { return std::make_unique<CoherenceTarget>(options_); }
 
   CertifiedTarget for_certification(const std::string& /*subject*/) const override {

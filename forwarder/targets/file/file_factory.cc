@@ -127,6 +127,16 @@ FileTargetFactory::FileTargetFactory(ConfigTable& in, const TargetContext& conte
   for (const char* key : {"rotate_bytes", "rotate_after"}) {
     if (!archive_ && in.has(key)) in.complain(key, "requires format = \"ndjson\"", "format");
   }
+  traits_ = {
+      .uses_network = false,
+      .local_directory = directory_,
+      .takes_pieces = !archive_ && joins_pieces(options_),
+      .ignores_repeats = options_.on_existing != OnExisting::replace,
+      .unchecked_advice =
+          archive_
+              ? "if segments of the archive were deleted, delete their .keys files too, reload, and refill again"
+              : "on_existing = \"skip\" has left files with other content; delete the wrong ones, and refill again"};
+  if (batches_) batches_->apply_to(traits_);
 }
 
 void FileTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
@@ -139,12 +149,6 @@ void FileTargetFactory::check_environment(const KeyLines& lines, Findings& findi
     return findings.error(lines, "directory", directory_ + ' ' + *why + "; use a directory below /srv, /mnt or /media");
   check_file(directory_, "directory", lines, findings);
   if (permissions_) check_permissions(directory_, *permissions_, options_, lines, findings);
-}
-
-std::string FileTargetFactory::unchecked_advice() const {
-  if (archive_)
-    return "if segments of the archive were deleted, delete their .keys files too, reload, and refill again";
-  return "on_existing = \"skip\" has left files with other content; delete the wrong ones, and refill again";
 }
 
 Result<std::string> FileTargetFactory::replaced_by_refill() const {
@@ -177,7 +181,7 @@ std::unique_ptr<Target> FileTargetFactory::create() const {
   }
   target->check_permissions_at_contact(directory_);
   if (batches_) return std::make_unique<BatchTarget>(std::move(target), *batches_);
-  if (takes_pieces()) return joining_in(std::move(target), directory_, permissions_, options_);
+  if (traits_.takes_pieces) return joining_in(std::move(target), directory_, permissions_, options_);
   return target;
 }
 
@@ -233,7 +237,7 @@ CertifiedTarget FileTargetFactory::for_certification(const std::string& /*subjec
     return certified_in_batches(std::move(target), *batches_);
   }
   target.readback = make_file_readback(open, options_);
-  if (takes_pieces()) target.take_joined_file = std::bind_front(take_joined_file, open, options_);
+  if (traits_.takes_pieces) target.take_joined_file = std::bind_front(take_joined_file, open, options_);
   return target;
 }
 

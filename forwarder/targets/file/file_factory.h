@@ -20,15 +20,8 @@ class FileTargetFactory final : public TargetFactory {
   std::shared_ptr<const TargetFactory> for_site(const std::string& site) const override;
   TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
-  TargetDefaults defaults() const override { return batches_ ? batches_->defaults() : TargetDefaults(); }
-  std::size_t records_per_object() const override { return batches_ ? batches_->records : 0; }
-  bool ignores_repeats() const override { return !batches_ && options_.on_existing != OnExisting::replace; }
-  std::string unchecked_advice() const override;
   Result<std::string> replaced_by_refill() const override;
-  bool takes_pieces() const override { return !archive_ && joins_pieces(options_); }
   const char* query_advice(const Envelope& envelope) const override;
-  bool uses_network() const override { return false; }
-  std::string local_directory() const override { return directory_; }
 
   const FileTargetOptions& options() const { return options_; }
   const std::string& directory() const { return directory_; }

@@ -91,6 +91,13 @@ GatewayTargetFactory::GatewayTargetFactory(ConfigTable& in, const TargetContext&
   in.required_text("key_file", bundles.key_file, path_rule);
   in.flag("compress", bundles.compress);
   in.duration("resend_after", bundles.resend_after, std::chrono::seconds(1), std::chrono::days(365));
+  traits_ = {.uses_network = has_url_,
+             .gateway = bundles,
+             .may_loop_back = true,  // a hub's messages can reach this device's stream over a leaf connection
+             .compresses = bundles.compress,
+             .takes_pieces = true,
+             .gets_query_credentials = true,  // the hub's own targets may need them
+             .judges_each_record = false};
 }
 
 void GatewayTargetFactory::validate(const TargetConfig& target, SourceList /*inputs*/, Findings& findings) const {

@@ -16,12 +16,6 @@ class GatewayTargetFactory final : public TargetFactory {
   std::unique_ptr<Target> create() const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
   std::string address() const override;
-  bool uses_network() const override { return has_url_; }
-  const BundleSettings* bundle_settings() const override { return &options_.bundles; }
-  bool compresses() const override { return options_.bundles.compress; }
-  bool takes_pieces() const override { return true; }
-  // The gateway can publish to a hub whose messages reach this device's stream over a leaf connection.
-  bool may_loop_back() const override { return true; }
 
   const GatewayTargetOptions& options() const { return options_; }
 

@@ -8,6 +8,7 @@
 #include "forwarder/clients/http/http_url.h"
 #include "forwarder/clients/http/url_template.h"
 #include "forwarder/producer_request.h"
+#include "forwarder/reading/point_keys.h"
 #include "forwarder/settings/environment.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/targets/http/http_preview.h"
@@ -204,7 +205,9 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
   in.choice<std::string>("method", options_.method,
                          {{"POST", "POST"}, {"PUT", "PUT"}, {"PATCH", "PATCH"}, {"GET", "GET"}});
   in.flag("relay", options_.relay);
-  in.flag("order_by_path", orders_by_path_);
+  bool orders_by_path = false;
+  in.flag("order_by_path", orders_by_path);
+  traits_.relays = options_.relay && !orders_by_path;
   in.text("key_header", options_.key_header, header_name_rule);
   in.choice<HttpBody>("body", options_.body,
                       {{"raw", HttpBody::raw}, {"envelope", HttpBody::envelope}, {"lines", HttpBody::lines},
@@ -242,7 +245,8 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
   in.count("batch", options_.batch, 1, kMostInBatch);
   read_records_per_second(in, options_.records_per_second);
   // A full window would end the gathering of records.
-  if (!in.has("gather") && !in.has("uplinks")) defaults_.window = std::min(defaults_.window, paced_window(options_));
+  if (!in.has("gather") && !in.has("uplinks"))
+    traits_.defaults.window = std::min(traits_.defaults.window, paced_window(options_));
   in.inner("expect", [&](ConfigTable& expect) { read_response_pattern(expect, options_.expect, 299); });
   options_.has_expect = in.has("expect");
   read_rules(in, "duplicate_on", options_.rules.duplicate);
@@ -257,6 +261,16 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
   if (url_before_variables(verify_url_) != verify_url_) in.complain("verify_url", "cannot have variables; remove them");
   options_.client.https_only = !is_http_in_the_clear(server_url(options_));
   masked_ = with_variables_masked(options_, in);
+
+  traits_.records_at_once = options_.client.window * options_.batch;
+  traits_.compresses =
+      options_.batch > 1 && (options_.body == HttpBody::lines || options_.compression != Compression::none);
+  traits_.gets_query_credentials = options_.url.find("{query}") != std::string::npos;
+  traits_.sends_envelopes = options_.body == HttpBody::envelope;
+  traits_.point_keys = std::dynamic_pointer_cast<const PointKeys>(options_.points);
+  traits_.judges_each_record = false;
+  traits_.rejectable_codes = {"forbidden", "in_progress", "server_error", "unknown_status"};
+  if (server_url(options_) != options_.url) traits_.rejectable_codes.emplace_back("no_endpoint");
 }
 
 void HttpTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
@@ -274,7 +288,7 @@ void HttpTargetFactory::validate(const TargetConfig& target, SourceList inputs, 
   }
   check_header_sources(lines, options_, findings);
   check_duplicate_rules(lines, options_, findings);
-  if (std::min(records_at_once(), paced_window(options_)) > target.window)
+  if (std::min(traits_.records_at_once, paced_window(options_)) > target.window)
     findings.warning(
         lines, "window",
         "is less than in_flight times batch, which limits concurrency; raise it" + lines.beside("in_flight"), "batch");
@@ -292,12 +306,6 @@ void HttpTargetFactory::check_environment(const KeyLines& lines, Findings& findi
 
 std::string HttpTargetFactory::address() const {
   return http_origin_text(server_url(options_));
-}
-
-std::vector<std::string_view> HttpTargetFactory::rejectable_codes() const {
-  std::vector<std::string_view> codes = {"forbidden", "in_progress", "server_error", "unknown_status"};
-  if (server_url(options_) != options_.url) codes.emplace_back("no_endpoint");
-  return codes;
 }
 
 const char* HttpTargetFactory::query_advice(const Envelope& envelope) const {

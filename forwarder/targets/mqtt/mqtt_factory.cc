@@ -4,8 +4,6 @@
 
 #include "forwarder/clients/mqtt/mqtt_source_origin.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
-#include "forwarder/drain_pace.h"
-#include "forwarder/reading/dating_target.h"
 #include "forwarder/target_type.h"
 #include "forwarder/targets/mqtt/mqtt_certification.h"
 #include "forwarder/targets/mqtt/mqtt_target.h"
@@ -34,7 +32,7 @@ const char* topic_template_rule(std::string_view value) {
                "{encoded_subject}, {stream}, {1} to {99}";
 }
 
-class MqttTargetFactory final : public TargetFactory, public MayPaceBacklog, public DatingTarget {
+class MqttTargetFactory final : public TargetFactory {
  public:
   MqttTargetFactory(ConfigTable& in, const TargetContext& context) {
     options_.site = context.site;
@@ -54,6 +52,8 @@ class MqttTargetFactory final : public TargetFactory, public MayPaceBacklog, pub
       in.warn("properties", "has no effect, because MQTT 3.1.1 has none; use {key} in topic, or body = \"envelope\"");
     refuse_client_ids_of_sources(in, context.sources);
     refuse_own_listeners(in, context.sources);
+    traits_ = {
+        .destination = options_.client, .may_loop_back = true, .paces_backlog = options_.records_per_second == 0};
   }
 
   void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override {
@@ -65,9 +65,9 @@ class MqttTargetFactory final : public TargetFactory, public MayPaceBacklog, pub
 
   void validate_against(const TargetConfig& target, const TargetConfig& earlier, const ReachesBoth& /*reaches_both*/,
                         Findings& findings) const override {
-    const auto* other = dynamic_cast<const MqttTargetFactory*>(earlier.factory.get());
-    if (other == nullptr || other->options_.client.client_id != options_.client.client_id ||
-        !is_same_broker(other->options_.client.url, options_.client.url))
+    const auto* other = std::any_cast<MqttClientOptions>(&earlier.traits().destination);
+    if (other == nullptr || other->client_id != options_.client.client_id ||
+        !is_same_broker(other->url, options_.client.url))
       return;
     findings.error(target.lines, "client_id",
                    "is also that of target \"" + earlier.name +
@@ -94,8 +94,6 @@ class MqttTargetFactory final : public TargetFactory, public MayPaceBacklog, pub
   bool dates(ByteView payload) const override {
     return options_.add_time && options_.add_time->carries_origin(Envelope(), payload);
   }
-  bool may_loop_back() const override { return true; }
-  bool paces_backlog() const override { return options_.records_per_second == 0; }
 
  private:
   static void warn_of_sources_without_retain(const TargetConfig& target, SourceList inputs, Findings& findings) {

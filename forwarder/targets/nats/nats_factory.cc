@@ -122,6 +122,10 @@ NatsTargetFactory::NatsTargetFactory(ConfigTable& in, const TargetContext& conte
       options_.sources.emplace_back(*origin).nats.client_name = options_.nats.client_name;
   }
   refuse_own_nats_listener(in, options_.nats, context.sources);
+  traits_ = {.destination = options_.to,
+             .may_loop_back = true,
+             .ignores_repeats = options_.to.bucket && options_.to.bucket->existing != OnExisting::replace,
+             .unchecked_advice = "if the stream was purged, refill again when its duplicate_window has passed"};
 }
 
 void NatsTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {

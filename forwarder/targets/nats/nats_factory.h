@@ -12,17 +12,10 @@ class NatsTargetFactory final : public TargetFactory {
 
   void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
   void check_environment(const KeyLines& lines, Findings& findings) const override;
-  bool ignores_repeats() const override {
-    return options_.to.bucket && options_.to.bucket->existing != OnExisting::replace;
-  }
-  std::string unchecked_advice() const override {
-    return "if the stream was purged, refill again when its duplicate_window has passed";
-  }
   std::unique_ptr<Target> create() const override { return std::make_unique<NatsTarget>(options_); }
   TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
   std::string address() const override;
-  bool may_loop_back() const override { return true; }
 
   const NatsTargetOptions& options() const { return options_; }
 

@@ -93,9 +93,10 @@ class NosqlTargetFactory final : public TargetFactory {
     // The proxy should give up first, so that its error code arrives.
     requests.timeout_ms = static_cast<std::int32_t>(std::min(options_.client.deadline / 2, kLongestStoreTimeout) /
                                                     std::chrono::milliseconds(1));
+    traits_ = {.records_at_once = options_.client.window,
+               .ignores_repeats = requests.on_existing != OnExisting::replace};
   }
 
-  bool ignores_repeats() const override { return options_.requests.on_existing != OnExisting::replace; }
   std::string address() const override { return http_origin_text(options_.endpoint); }
 
   void validate(const TargetConfig& target, SourceList /*inputs*/, Findings& findings) const override {
@@ -113,7 +114,6 @@ class NosqlTargetFactory final : public TargetFactory {
     check_secret(options_.proxy_login_file, "proxy_login_file", lines, findings, SecretKind::password);
   }
 
-  std::size_t records_at_once() const override { return options_.client.window; }
   std::unique_ptr<Target> create() const override { return std::make_unique<NosqlTarget>(options_); }
 
   CertifiedTarget for_certification(const std::string& /*subject*/) const override {

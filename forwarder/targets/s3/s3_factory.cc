@@ -158,6 +158,13 @@ S3TargetFactory::S3TargetFactory(ConfigTable& in, const TargetContext& context) 
     in.complain("keep_headers", "requires format = \"raw\" without compression", "format");
   read_http_client(in, options_.client, options_.proxy_login_file);
   options_.client.https_only = !options_.place.endpoint.starts_with("http://");
+  traits_ = {
+      .records_at_once = options_.client.window,
+      .compresses = batches_ && batches_->compression != Compression::none,
+      .takes_pieces = options_.naming.joins_pieces(),
+      .ignores_repeats = options_.on_existing != OnExisting::replace,
+      .unchecked_advice = "compare = false takes any object for the record's; delete the wrong ones, and refill again"};
+  if (batches_) batches_->apply_to(traits_);
 }
 
 void S3TargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
@@ -195,10 +202,6 @@ std::unique_ptr<Target> S3TargetFactory::create() const {
   return make_s3_target(options_);
 }
 
-std::string S3TargetFactory::unchecked_advice() const {
-  return "compare = false takes any object for the record's; delete the wrong ones, and refill again";
-}
-
 Result<std::string> S3TargetFactory::replaced_by_refill() const {
   HOLDFAST_TRY(check_replaceable(batches_.has_value(), options_.on_existing));
   if (!options_.compare)
@@ -223,7 +226,7 @@ CertifiedTarget S3TargetFactory::for_certification(const std::string& /*subject*
   CertifiedTarget target = certified_over_http<S3Target>(options_, url);
   target.readback = make_s3_readback(options_);
   target.stores_by_key = true;
-  if (takes_pieces()) {
+  if (traits_.takes_pieces) {
     // Only the checks of faults go through the proxy, and they send no pieces.
     target.make = [make = std::move(target.make), options = options_](const std::string& connect_to) {
       return connect_to.empty() ? make_s3_target(options) : make(connect_to);

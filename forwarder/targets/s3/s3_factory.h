@@ -13,18 +13,11 @@ class S3TargetFactory final : public TargetFactory {
 
   void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
   void check_environment(const KeyLines& lines, Findings& findings) const override;
-  bool ignores_repeats() const override { return !batches_ && options_.on_existing != OnExisting::replace; }
-  std::string unchecked_advice() const override;
   Result<std::string> replaced_by_refill() const override;
-  bool takes_pieces() const override { return options_.naming.joins_pieces(); }
   const char* query_advice(const Envelope& envelope) const override {
     return options_.naming.format != FileFormat::raw || fits_s3_metadata(envelope) ? nullptr : R"(set format = "json")";
   }
-  std::size_t records_at_once() const override { return options_.client.window; }
   std::unique_ptr<Target> create() const override;
-  TargetDefaults defaults() const override { return batches_ ? batches_->defaults() : TargetDefaults(); }
-  std::size_t records_per_object() const override { return batches_ ? batches_->records : 0; }
-  bool compresses() const override { return batches_ && batches_->compression != Compression::none; }
   TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
   std::string address() const override;

@@ -564,11 +564,30 @@ std::unique_ptr<TargetFactory> parse_sql_target(ConfigTable& in, const TargetCon
   return std::make_unique<SqlTargetFactory>(in, context, dialect());
 }
 
+bool all_ignore_repeats(const std::vector<SqlTable>& tables) {
+  return std::ranges::none_of(tables, [](const SqlTable& table) {
+    return table.mode == SqlMode::append || (table.mode == SqlMode::upsert && table.version_column.empty());
+  });
+}
+
+std::string advice_on_unchecked_rows(const std::vector<SqlTable>& tables) {
+  std::string claims = describe_standing_claims(tables);
+  const auto is_searched = [](const SqlTable& table) { return table.mode == SqlMode::inbox && table.restores_rows(); };
+  if (!claims.empty() && std::ranges::none_of(tables, is_searched)) return claims;
+  return (claims.empty() ? "" : claims + ". For another table, ") +
+         "the inbox has decided, because the table has no record_key that the user may read, has rows without one, "
+         "took too long to search, or shares its route with another SQL target at a gateway without a spool. "
+         "If rows are missing, run the grants and the index of `holdfast target schema` or delete those rows' inbox "
+         "entries, and send the records again";
+}
+
 }  // namespace
 
 SqlTargetFactory::SqlTargetFactory(ConfigTable& in, const TargetContext& context, const SqlDialect& dialect,
                                    bool needs_address)
-    : dialect_(dialect), opener_([&dialect](const SqlServer& server) { return dialect.open(server); }) {
+    : dialect_(dialect),
+      opener_([&dialect](const SqlServer& server) { return dialect.open(server); }),
+      state_(context.state) {
   const auto address = [&](const char* key, std::string& into, TextRule rule) {
     if (needs_address || in.has(key)) in.required_text(key, into, rule);
   };
@@ -593,6 +612,11 @@ SqlTargetFactory::SqlTargetFactory(ConfigTable& in, const TargetContext& context
   if (options_.tables.empty()) in.complain("table", "is missing; add a [[target.table]]");
   for (SqlTable& table : options_.tables) table.source_zones = zones_of_sources(context.sources);
   for (SqlTable& table : options_.tables) translate_column_types(dialect, table);
+  traits_ = {.tables = this,
+             .destination = std::cref(*this),
+             .records_at_once = options_.batch,
+             .ignores_repeats = all_ignore_repeats(options_.tables),
+             .unchecked_advice = advice_on_unchecked_rows(options_.tables)};
 }
 
 void SqlTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
@@ -620,10 +644,11 @@ void SqlTargetFactory::validate(const TargetConfig& target, SourceList inputs, F
 
 void SqlTargetFactory::validate_against(const TargetConfig& target, const TargetConfig& earlier,
                                         const ReachesBoth& reaches_both, Findings& findings) const {
-  const auto* other = dynamic_cast<const SqlTargetFactory*>(earlier.factory.get());
-  if (other == nullptr) return;
+  const auto* sql = std::any_cast<std::reference_wrapper<const SqlTargetFactory>>(&earlier.traits().destination);
+  if (sql == nullptr) return;
+  const SqlTargetFactory& other = *sql;
   refuse_shared_inboxes({target.name, dialect_, options_, data_source()},
-                        {earlier.name, other->dialect_, other->options_, other->data_source()}, reaches_both, findings);
+                        {earlier.name, other.dialect_, other.options_, other.data_source()}, reaches_both, findings);
 }
 
 void SqlTargetFactory::check_environment(const KeyLines& lines, Findings& findings) const {
@@ -639,12 +664,12 @@ void SqlTargetFactory::check_environment(const KeyLines& lines, Findings& findin
 }
 
 std::unique_ptr<Target> SqlTargetFactory::create() const {
-  return std::make_unique<SqlTarget>(dialect_, options_, opener_(options_.server), state());
+  return std::make_unique<SqlTarget>(dialect_, options_, opener_(options_.server), state_);
 }
 
 std::string SqlTargetFactory::unfilled_columns() const {
   RetentionCheck unused;
-  return SqlFillWatch(options_.tables, state(), unused).warning();
+  return SqlFillWatch(options_.tables, state_, unused).warning();
 }
 
 std::string SqlTargetFactory::address() const {
@@ -699,12 +724,6 @@ std::vector<std::string> SqlTargetFactory::subjects() const {
   return all;
 }
 
-bool SqlTargetFactory::ignores_repeats() const {
-  return std::ranges::none_of(options_.tables, [](const SqlTable& table) {
-    return table.mode == SqlMode::append || (table.mode == SqlMode::upsert && table.version_column.empty());
-  });
-}
-
 // If the server's table lacks an optional column for the query, the target holds the record itself.
 const char* SqlTargetFactory::query_advice(const Envelope& envelope) const {
   const auto number = table_for(options_.tables, envelope.subject);
@@ -726,17 +745,6 @@ std::string SqlTargetFactory::refill_note() const {
   if (indexes.empty()) return claims;
   return (claims.empty() ? "" : claims + "; ") +
          "a large table needs this index, or each batch reads the whole table:" + indexes;
-}
-
-std::string SqlTargetFactory::unchecked_advice() const {
-  std::string claims = describe_standing_claims(options_.tables);
-  const auto is_searched = [](const SqlTable& table) { return table.mode == SqlMode::inbox && table.restores_rows(); };
-  if (!claims.empty() && std::ranges::none_of(options_.tables, is_searched)) return claims;
-  return (claims.empty() ? "" : claims + ". For another table, ") +
-         "the inbox has decided, because the table has no record_key that the user may read, has rows without one, "
-         "took too long to search, or shares its route with another SQL target at a gateway without a spool. "
-         "If rows are missing, run the grants and the index of `holdfast target schema` or delete those rows' inbox "
-         "entries, and send the records again";
 }
 
 Result<std::string> SqlTargetFactory::replaced_by_refill() const {

@@ -8,21 +8,20 @@
 
 namespace holdfast {
 
-class SqlTargetFactory : public TargetFactory, public KeepsTargetState, public HasTables {
+class SqlTargetFactory : public TargetFactory, public HasTables {
  public:
   // Without `needs_address`, the keys `host`, `database` and `user` are optional.
   SqlTargetFactory(ConfigTable& in, const TargetContext& context, const SqlDialect& dialect, bool needs_address = true);
+  SqlTargetFactory(const SqlTargetFactory&) = delete;  // its traits point to it
+  SqlTargetFactory& operator=(const SqlTargetFactory&) = delete;
 
   void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
   void validate_against(const TargetConfig& target, const TargetConfig& earlier, const ReachesBoth& reaches_both,
                         Findings& findings) const override;
   void check_environment(const KeyLines& lines, Findings& findings) const override;
-  bool ignores_repeats() const override;
   const char* query_advice(const Envelope& envelope) const override;
   std::string refill_note() const override;
-  std::string unchecked_advice() const override;
   Result<std::string> replaced_by_refill() const override;
-  std::size_t records_at_once() const override { return options_.batch; }
   std::unique_ptr<Target> create() const override;
   TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
@@ -49,6 +48,7 @@ class SqlTargetFactory : public TargetFactory, public KeepsTargetState, public H
   SqlTargetOptions options_;
   const SqlDialect& dialect_;
   Opener opener_;
+  std::shared_ptr<const TargetStateStore> state_;
 };
 
 }  // namespace holdfast

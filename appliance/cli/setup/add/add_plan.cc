@@ -20,6 +20,7 @@
 #include "appliance/service/config/route_reach.h"
 #include "crypto/text.h"
 #include "forwarder/encoding/hex_escape.h"
+#include "forwarder/target_tables.h"
 #include "spool/base/ascii.h"
 #include "spool/fs/transient_path.h"
 #include "spool/record/subject.h"
@@ -92,7 +93,7 @@ bool has_named_files(const Config& config, const std::vector<std::string>& subje
 
 bool holds_own_files(const std::string& directory, const Config& config) {
   std::vector<std::string> places{config.appliance.state_dir};
-  for (const TargetConfig& target : config.targets) places.push_back(target.factory->local_directory());
+  for (const TargetConfig& target : config.targets) places.push_back(target.traits().local_directory);
   for (const SourceConfig& source : config.sources) {
     const auto* drop = std::any_cast<DropDirectory>(&source.origin);
     if (drop != nullptr && drop->path != directory) places.push_back(drop->path);
@@ -218,7 +219,8 @@ class AdditionPlanner {
                      : document_.insert_below_heading(*spool.front(), line);
     note(fmt::format("Delivered records are now kept for {}.", time));
     for (const TargetConfig& target : config_.targets) {
-      const std::string advice = entry == nullptr && can_create_tables(target) ? target.factory->refill_note() : "";
+      const std::string advice =
+          entry == nullptr && can_create_tables(target) ? target.traits().tables->refill_note() : "";
       if (!advice.empty())
         note(fmt::format("For refills of target {}, unless --create-table made its tables: {}", target.name, advice));
     }

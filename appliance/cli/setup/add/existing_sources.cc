@@ -8,7 +8,6 @@
 #include "appliance/base/quoting.h"
 #include "appliance/cli/setup/init_config.h"
 #include "appliance/service/config/route_reach.h"
-#include "forwarder/reading/dating_target.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -16,10 +15,9 @@ namespace {
 
 // A hub's targets are unknown, a table from `init` has the column recorded_at, and batches are filed by day.
 bool shows_record_time(const TargetConfig& target) {
-  const auto* dating = dynamic_cast<const DatingTarget*>(target.factory.get());
-  return target.factory->bundle_settings() != nullptr || target.factory->schema().has_value() ||
-         target.factory->records_per_object() > 0 ||
-         (dating != nullptr && (dating->sends_envelopes() || dating->dates(as_bytes(std::string_view("{}")))));
+  const TargetTraits& traits = target.traits();
+  return traits.gateway || traits.records_per_object > 0 || traits.sends_envelopes || target.factory->schema() ||
+         target.factory->dates(as_bytes(std::string_view("{}")));
 }
 
 // Null if the sources are written as an array.

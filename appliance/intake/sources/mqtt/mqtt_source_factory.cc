@@ -138,7 +138,7 @@ std::unique_ptr<SourceFactory> parse_mqtt_source(ConfigTable& in, SourceTraits& 
 // NOLINTNEXTLINE(performance-unnecessary-value-param): SourceType sets the signature.
 std::unique_ptr<OwnOutput> make_mqtt_own_output(std::vector<std::string> /*sites*/,
                                                 std::span<const TargetConfig> targets) {
-  const auto may_loop_back = [](const TargetConfig& target) { return target.factory->may_loop_back(); };
+  const auto may_loop_back = [](const TargetConfig& target) { return target.traits().may_loop_back; };
   return std::ranges::any_of(targets, may_loop_back) ? std::make_unique<MqttOwnOutput>() : nullptr;
 }
 

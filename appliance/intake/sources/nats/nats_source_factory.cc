@@ -169,8 +169,7 @@ StreamMemory stream_memory_of(const NatsSourceOptions& options, SpoolGate& gate)
 std::unique_ptr<OwnOutput> make_own_output(std::vector<std::string> sites, std::span<const TargetConfig> targets) {
   std::vector<NatsDestination> destinations;
   for (const TargetConfig& target : targets) {
-    if (const auto* nats = dynamic_cast<const NatsTargetFactory*>(target.factory.get()))
-      destinations.push_back(nats->options().to);
+    if (const auto* to = std::any_cast<NatsDestination>(&target.traits().destination)) destinations.push_back(*to);
   }
   return destinations.empty() ? nullptr : std::make_unique<NatsOwnOutput>(std::move(sites), std::move(destinations));
 }

@@ -57,8 +57,7 @@ struct BundleFactory : TargetFactory {
   void check_environment(const KeyLines&, Findings&) const override {}
   std::unique_ptr<Target> create() const override { return nullptr; }
   CertifiedTarget for_certification(const std::string&) const override { return {}; }
-  bool uses_network() const override { return has_url; }
-  bool has_url = true;
+  void remove_url() { traits_.uses_network = false; }
 };
 
 class DeviceReport : public testing::Test {
@@ -272,7 +271,7 @@ TEST_F(DeviceReport, NextContact_AllowsForHoursBudgetAndClock) {
   status.uplinks[0].reason = status.uplinks[1].reason = UplinkReason::operator_closed;
   EXPECT_EQ(next(), std::nullopt);
   target.uplinks.clear();
-  factory->has_url = false;
+  factory->remove_url();
   EXPECT_EQ(next(), std::nullopt);
 }
 

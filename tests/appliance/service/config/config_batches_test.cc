@@ -31,7 +31,7 @@ TEST(ConfigBatches, Defaults_AreTheDocumentedOnes) {
     const TargetConfig& target = loaded.config.targets.at(0);
     EXPECT_EQ(target.gather, std::chrono::minutes(10));
     EXPECT_EQ(target.window, 10'000U);
-    EXPECT_EQ(target.factory->records_per_object(), 10'000U);
+    EXPECT_EQ(target.traits().records_per_object, 10'000U);
     EXPECT_EQ(target.factory->preview({&record, "k"}).object, "date=1970-01-01/" + std::string(32, '0') + ".ndjson.gz");
 
     const TargetConfig larger =

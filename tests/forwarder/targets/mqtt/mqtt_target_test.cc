@@ -682,7 +682,7 @@ std::string complaints(const std::string& keys, const std::optional<MqttSourceOr
     target.factory = type->parse(in, {"truck-07", "cloud", sources});
     target.lines = in.lines();
     target.factory->validate(target, sources, found);
-    EXPECT_TRUE(target.factory->may_loop_back());
+    EXPECT_TRUE(target.traits().may_loop_back);
   }));
   std::string text;
   for (const Finding& one : found.errors()) text += fmt::format("error {}: {}\n", one.key, one.text);
