@@ -3,10 +3,15 @@
 #include <algorithm>
 
 #include "appliance/intake/source_type.h"
+#include "appliance/intake/source_with_files.h"
 #include "forwarder/encoding/file_piece.h"
 #include "spool/spool.h"
 
 namespace holdfast {
+
+std::vector<LargeFile> large_files_of(const SourceConfig& source) {
+  return source.files == nullptr ? std::vector<LargeFile>() : source.files->large_files();
+}
 
 RecordFate fate_of_closing(Spool& spool, const ClosingRecord& closing) {
   const auto fate = spool.fate(closing.id);
@@ -26,8 +31,9 @@ bool ends_large_file(const DueRecord& record) {
 
 bool source_takes_over_join(std::span<const SourceConfig> sources, Spool& spool, const RecordId& closing,
                             const Outcome& answer) {
-  return std::ranges::any_of(
-      sources, [&](const SourceConfig& source) { return source.factory->takes_over_join(spool, closing, answer); });
+  return std::ranges::any_of(sources, [&](const SourceConfig& source) {
+    return source.files != nullptr && source.files->takes_over_join(spool, closing, answer);
+  });
 }
 
 }  // namespace holdfast

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <vector>
 
 #include "crypto/digest.h"
 #include "spool/base/clock.h"
@@ -31,12 +32,15 @@ struct LargeFile {
   std::uint64_t size = 0;
 };
 
+// As SourceWithFiles::large_files(); empty for other sources.
+std::vector<LargeFile> large_files_of(const SourceConfig& source);
+
 // As Spool::fate(), but it also finds a queued record whose id a full ledger has forgotten. In doubt it is `queued`.
 RecordFate fate_of_closing(Spool& spool, const ClosingRecord& closing);
 
 // Whether its confirmation stands for the join of a file. A refill's copy does not.
 bool ends_large_file(const DueRecord& record);
-// Asks each source, as SourceFactory::takes_over_join().
+// Asks each source, as SourceWithFiles::takes_over_join().
 bool source_takes_over_join(std::span<const SourceConfig> sources, Spool& spool, const RecordId& closing,
                             const Outcome& answer);
 

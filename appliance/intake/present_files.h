@@ -74,14 +74,4 @@ TimeTrial try_row_times(const PresentFiles& files, const CsvOptions& csv);
 // Each line is a message, or else each file.
 TimeTrial try_message_times(const PresentFiles& files, const SourceTime& time, bool splits_lines);
 
-// The factory of a source that reads files derives from this.
-class SourceWithFiles {
- public:
-  virtual ~SourceWithFiles() = default;
-  // `time` is the source's own.
-  virtual TimeTrial try_times(const SourceTime& time) const = 0;
-  virtual PresentFiles present_files() const = 0;
-  virtual std::optional<UnreadTime> unread_time() const = 0;
-};
-
 }  // namespace holdfast

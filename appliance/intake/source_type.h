@@ -8,11 +8,13 @@
 #include <stop_token>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "appliance/base/http/listen_address.h"
 #include "appliance/intake/dead_letters.h"
 #include "appliance/intake/large_file.h"
 #include "appliance/intake/own_output.h"
+#include "appliance/intake/rows/charset.h"
 #include "appliance/intake/sender.h"
 #include "appliance/intake/source.h"
 #include "appliance/intake/source_preview.h"
@@ -22,12 +24,22 @@
 namespace holdfast {
 
 class SourceFactory;
+class SourceWithFiles;
+class StoredText;
 struct SourceType;
 
 inline constexpr std::size_t kLargestSourceBatch = 4096;
 
 // One [[source]]: the keys that every type has, and a factory that holds the rest.
 struct SourceConfig : SourceTraits {
+  // The type's parser fills these, like the traits. The pointers lead into the factory.
+  std::optional<ListenAddress> listen{};    // where it accepts connections, if it does
+  bool producers_retry = false;             // of a listener: producers resend what it did not take
+  bool sends_pieces = false;                // of large files (forwarder/clients/pieces/RULES.md)
+  Charset encoding{};                       // of the text that it splits
+  const SourceWithFiles* files = nullptr;   // null unless it reads a directory
+  const StoredText* stored_text = nullptr;  // null unless it stores rows that it cannot decode
+
   const SourceType* type = nullptr;
   IdentityRule identity;
   OnConflict on_conflict = OnConflict::quarantine;
@@ -60,10 +72,28 @@ struct SourceBacklog {
   const char* noun = "message";
 };
 
+// Settings from outside the source's table.
+struct SourceContext {
+  std::string site;  // as configured
+  std::string state_dir;
+  std::uint64_t max_record_bytes = 0;
+  std::string id{};             // as in SourceConfig
+  bool may_be_renamed = false;  // as in KnownSource
+  Nanoseconds ledger_window{0};
+  std::uint64_t spool_max_bytes = 0, spool_max_records = 0;
+  bool spool_evicts = false;
+};
+
 // The type-specific keys of one [[source]]. Immutable. If the configuration has errors, only validate() is called.
 class SourceFactory {
  public:
   virtual ~SourceFactory() = default;
+  // The loader calls these two before validate().
+  void set_context(SourceContext context) { context_ = std::move(context); }
+  void set_id(std::string id, bool may_be_renamed) {
+    context_.id = std::move(id);
+    context_.may_be_renamed = may_be_renamed;
+  }
   // Checks the keys against each other, the identities and the sources earlier in the file. No I/O.
   virtual void validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
                         std::span<const SourceConfig> earlier, Findings& findings) const = 0;
@@ -72,6 +102,9 @@ class SourceFactory {
   // Does not wait for a peer; the source reports problems in its status. `gate` outlives it.
   virtual std::unique_ptr<Source> create(const SourceConfig& source, SpoolGate& gate) const = 0;
   virtual SourceInput input() const = 0;
+  // What the state file of that id tells about its source. Nothing if it is of another kind than this source's, or
+  // may as well be left from a source that was removed.
+  virtual std::optional<SourceInput> saved_input(const std::string& /*id*/) const { return std::nullopt; }
   // What a running source depends on, apart from its table. A reload restarts it if either has changed (rule S5).
   struct Dependencies {
     std::string settings{};
@@ -89,16 +122,6 @@ class SourceFactory {
   virtual Result<SourceBacklog> count_waiting(const std::string& /*site*/, const std::stop_token& /*stop*/) const {
     return SourceBacklog();
   }
-  // Whether large files travel in pieces, which its targets must join (forwarder/clients/pieces/RULES.md).
-  virtual bool sends_pieces() const { return false; }
-  // Such files, unless they are known to be delivered (P6). It reads only the state directory, so it also works while
-  // the source is stopped or hangs.
-  virtual std::vector<LargeFile> large_files() const { return {}; }
-  // A required target has answered the closing piece with this id. True if the source has durably taken over the repair
-  // of a failed join, so that the caller must settle the record (P2). It also works while the source is stopped.
-  virtual bool takes_over_join(Spool& /*spool*/, const RecordId& /*closing*/, const Outcome& /*answer*/) const {
-    return false;
-  }
   // For `holdfast send`.
   virtual Result<std::unique_ptr<Sender>> create_sender() const {
     return Error{ErrorKind::invalid, "this type of source does not support `holdfast send`"};
@@ -109,21 +132,22 @@ class SourceFactory {
     return Error{ErrorKind::invalid, "this type of source does not support `holdfast preview`"};
   }
   // Where it reads or listens, for the status page. It must hold no login.
-  virtual std::string address() const {
-    const auto listen = listen_address();
-    return listen ? listen->text() : "";
-  }
+  virtual std::string address() const { return {}; }
   // What connects the source to the targets, if it has a gateway_target. May read its state file.
   virtual std::shared_ptr<Downlink> downlink() const { return nullptr; }
-  // Where the source accepts connections, if it does.
-  virtual std::optional<ListenAddress> listen_address() const { return std::nullopt; }
+
+ protected:
+  const SourceContext& context() const { return context_; }
+
+ private:
+  SourceContext context_;
 };
 
 struct SourceType {
   std::string_view name;  // the value of `type`
-  // Reads the type's own keys and completes `traits`, whose name and lines are already set. Reports errors through
+  // Reads the type's own keys and completes `source`, whose name and lines are already set. Reports errors through
   // `in`, and returns a factory even then.
-  std::unique_ptr<SourceFactory> (*parse)(ConfigTable& in, SourceTraits& traits);
+  std::unique_ptr<SourceFactory> (*parse)(ConfigTable& in, SourceConfig& source);
   IdentityRule default_identity;
   // Optional. All sources of the type share the result, which is null if no target can deliver to them.
   // `sites` are the current and former names of this device.

@@ -333,7 +333,7 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   for (const RouteConfig& route : config.routes) status.expires |= route.expire_after > Nanoseconds(0);
   // First, so that a piece which is committed meanwhile counts in at least one of the two (P6).
   for (const SourceConfig& source : config.sources) {
-    const std::vector<LargeFile> files = source.factory->large_files();
+    const std::vector<LargeFile> files = large_files_of(source);
     for (const LargeFile& file : files) {
       status.source_bytes += file.unstored_bytes;
       status.large_file_bytes += file.size;

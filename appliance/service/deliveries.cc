@@ -58,7 +58,7 @@ std::function<bool(const Envelope&)> relayed_requests(const Config& config, cons
 // After a report with unread input, the hub accepts no earlier time (B4), such as the start of an unfinished file.
 Nanoseconds wait_for_large_files(const Config& config) {
   constexpr Nanoseconds kUntilClaimsAreRead = std::chrono::seconds(3);
-  const auto has_some = [](const SourceConfig& source) { return !source.factory->large_files().empty(); };
+  const auto has_some = [](const SourceConfig& source) { return !large_files_of(source).empty(); };
   return std::ranges::any_of(config.sources, has_some) ? kUntilClaimsAreRead : Nanoseconds(0);
 }
 
@@ -71,7 +71,7 @@ std::unique_ptr<Target> make_hub_target(TargetConfig target, const WriterName& w
 }  // namespace
 
 bool has_input_to_read(const SourceConfig& source) {
-  return !source.factory->listen_address() && !source.is_from_hub();
+  return !source.listen && !source.is_from_hub();
 }
 
 ForwarderOptions forwarder_options(const Config& config, const Custody& custody, std::size_t place) {
@@ -100,7 +100,7 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
   }
   forwarder.expire_after = expiry_of_records(config, custody);
   forwarder.is_relayed_request = relayed_requests(config, target);
-  const auto sends_pieces = [](const SourceConfig& source) { return source.factory->sends_pieces(); };
+  const auto sends_pieces = [](const SourceConfig& source) { return source.sends_pieces; };
   if (target.required && std::ranges::any_of(config.sources, sends_pieces)) {
     forwarder.is_taken_over = [sources = config.sources, &spool = *custody.spool](const DueRecord& record,
                                                                                   const Outcome& outcome) {

@@ -28,7 +28,7 @@ struct Listener {
 std::vector<Listener> listeners_of(const Config& config) {
   std::vector<Listener> listeners;
   for (const SourceConfig& source : config.sources) {
-    if (const auto address = source.factory->listen_address()) listeners.push_back({*address, &source.lines});
+    if (const auto address = source.listen) listeners.push_back({*address, &source.lines});
   }
   if (const auto& address = config.web.listen) listeners.push_back({*address, &config.web.lines});
   return listeners;
@@ -51,7 +51,7 @@ void check_new_listeners(const Config& running, const Config& next, Findings& fi
 void check_listener_files(const Config& next, Findings& findings) {
   Findings files;
   for (const SourceConfig& source : next.sources) {
-    if (source.factory->listen_address()) check_source_files(source, files);
+    if (source.listen) check_source_files(source, files);
   }
   for (const Finding& finding : files.warnings()) {
     if (finding.is_unreadable) findings.error(finding.line, finding.key, finding.text);

@@ -44,7 +44,7 @@ SourceLoop* RunningSources::start(const SourceConfig& source, const std::optiona
   for (const Entry& entry : entries_) {
     if (entry.id == source.id) predecessors.push_back(entry.loop);
   }
-  const bool listens = source.factory->listen_address().has_value();
+  const bool listens = source.listen.has_value();
   std::optional<ListenerScheduling> scheduling;
   if (listens) scheduling.emplace();
   entries_.push_back({source.id, settings, listens, starter.start(source, &activity_, end_, std::move(predecessors))});

@@ -75,7 +75,7 @@ SpoolGate::Access SourceStarter::access(const SourceConfig& source, Activity* ac
   };
   SpoolGate::Access access{&spool, &custody_.router, std::move(rules), true_time};
   access.keeps_order = std::ranges::any_of(config_.targets, [&](const TargetConfig& target) {
-    return target.keep_order && source.factory->sends_pieces() && reaches(config_, source, target);
+    return target.keep_order && source.sends_pieces && reaches(config_, source, target);
   });
   return access;
 }

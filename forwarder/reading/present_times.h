@@ -18,13 +18,13 @@ namespace holdfast {
 
 class PresentTimes {
  public:
-  // `sources` is a range of SourceTraits, whose `factory` may be a StoredText. The result does not refer to the range.
+  // `sources` is a range of SourceTraits or SourceConfig. The result does not refer to the range.
   PresentTimes(const auto& sources, std::string site) : site_(std::move(site)) {
     for (const auto key : {&SourceTraits::name, &SourceTraits::id}) {
       for (const auto& source : sources) {
         Settings settings{source.time};
-        if constexpr (requires { source.factory; })
-          settings.text = std::dynamic_pointer_cast<const StoredText>(source.factory);
+        if constexpr (requires { source.stored_text; })
+          settings.text = std::shared_ptr<const StoredText>(source.factory, source.stored_text);
         sources_.emplace(source.*key, std::move(settings));
       }
     }

@@ -12,7 +12,7 @@ namespace holdfast {
 // How the payload of such a CSV row begins.
 inline constexpr std::string_view kUndecodedRowStart = R"({"Holdfast-Undecoded":")";
 
-// The factory of such a source derives from this. Any thread.
+// See SourceConfig::stored_text. Any thread.
 class StoredText {
  public:
   virtual ~StoredText() = default;

@@ -44,7 +44,7 @@ Json survey_sources(const Config& config, Nanoseconds limit) {
   std::stop_source stop;
   std::vector<SurveyCall> calls;
   for (const SourceConfig& source : config.sources) {
-    if (source.factory->listen_address()) continue;
+    if (source.listen) continue;
     auto result = std::make_shared<Result<SourceBacklog>>(SourceBacklog());
     const auto count = [result, factory = source.factory, site = config.appliance.site, token = stop.get_token()] {
       *result = factory->count_waiting(site, token);

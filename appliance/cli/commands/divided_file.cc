@@ -7,7 +7,7 @@
 #include <set>
 
 #include "appliance/cli/client/session.h"
-#include "appliance/intake/state/released_files.h"
+#include "appliance/intake/source_with_files.h"
 #include "appliance/service/config/any_config.h"
 
 namespace holdfast {
@@ -39,8 +39,7 @@ Result<std::string> find_divided_file(const CommonOptions& options, const std::s
   if (!loaded.ok() || find_target(loaded.config, target) == nullptr) return std::string();
   std::vector<ReleasedFile> files;
   for (const SourceConfig& source : loaded.config.sources) {
-    if (const auto* releases = dynamic_cast<const ReleasesFiles*>(source.factory.get()))
-      std::ranges::move(releases->released_files(), std::back_inserter(files));
+    if (source.files != nullptr) std::ranges::move(source.files->released_files(), std::back_inserter(files));
   }
   if (files.empty()) return std::string();
   std::set<std::string> gone;

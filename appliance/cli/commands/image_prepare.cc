@@ -9,7 +9,7 @@
 #include "appliance/base/locked_file.h"
 #include "appliance/cli/client/respondent.h"
 #include "appliance/cli/setup/state_entries.h"
-#include "appliance/intake/state/imaged_source.h"
+#include "appliance/intake/source_with_files.h"
 #include "appliance/service/terminal/terminal.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/stored_facts.h"
@@ -110,12 +110,11 @@ Result<std::vector<std::string>> prepare_image(Config config, const ImageLayout&
   const std::vector<FilePlace>& state_files = *listed;
   const std::vector<FilePlace> identity_files = identity_to_remove(layout.identity);
   std::vector<std::string> paths;
-  std::vector<const ImagedSource*> sources;
+  std::vector<const SourceWithFiles*> sources;
   for (const SourceConfig& source : config.sources) {
-    const auto* imaged = dynamic_cast<const ImagedSource*>(source.factory.get());
-    if (imaged == nullptr || !state) continue;
-    sources.push_back(imaged);
-    std::ranges::move(imaged->stored_files(), std::back_inserter(paths));
+    if (source.files == nullptr || !state) continue;
+    sources.push_back(source.files);
+    std::ranges::move(source.files->stored_files(), std::back_inserter(paths));
   }
   for (const auto* places : {&state_files, &identity_files})
     std::ranges::transform(*places, std::back_inserter(paths), &FilePlace::path);
@@ -126,7 +125,7 @@ Result<std::vector<std::string>> prepare_image(Config config, const ImageLayout&
   HOLDFAST_TRY(remove_durably(layout.settings));
   HOLDFAST_TRY(remove_durably(layout.identity.site));
   HOLDFAST_TRY(remove_durably(layout.state_marker));
-  for (const ImagedSource* source : sources) HOLDFAST_TRY(source->prepare_for_image());
+  for (const SourceWithFiles* source : sources) HOLDFAST_TRY(source->prepare_for_image());
   if (custody) {
     HOLDFAST_TRY(remove_state_entry(retired));
     HOLDFAST_TRY(state->rename("spool", retired.name, Rename::no_replace));

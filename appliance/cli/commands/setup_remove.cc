@@ -156,7 +156,7 @@ Result<void> check_files_are_done(const Config& config, const Removal& removal) 
   for (const SourceConfig& source : config.sources) {
     const bool is_affected =
         removal.target != nullptr ? reaches(config, source, *removal.target) : &source == removal.source;
-    if (is_affected && !source.factory->large_files().empty())
+    if (is_affected && !large_files_of(source).empty())
       return would_strand(fmt::format(
           "a large file of source {} has not been joined yet. Finish it with `holdfast sync`", source.name));
   }

@@ -98,7 +98,7 @@ Incoming message_from_device(OutgoingMessage message, OriginCounter& origins) {
 // Without --source, a subject that belongs to exactly one directory source selects that source.
 Result<const SourceConfig*> choose_preview_source(const Config& config, const SendOptions& options) {
   const auto reads_such_files = [&](const SourceConfig& source) {
-    return source.type->name == "directory" && std::ranges::count(source.subjects, options.subject) > 0;
+    return source.files != nullptr && std::ranges::count(source.subjects, options.subject) > 0;
   };
   if (options.source.empty() && std::ranges::count_if(config.sources, reads_such_files) == 1)
     return &*std::ranges::find_if(config.sources, reads_such_files);

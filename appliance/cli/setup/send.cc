@@ -51,8 +51,7 @@ class PayloadReader {
   PayloadReader(int fd, bool lines, const SourceConfig* source, std::uint64_t limit,
                 const char* limit_name = "spool.max_record_bytes")
       : fd_(fd), lines_(lines), limit_(limit), limit_name_(limit_name) {
-    const auto* text = dynamic_cast<const SourceWithEncoding*>(source == nullptr ? nullptr : source->factory.get());
-    if (text != nullptr) splitter_ = LineSplitter(text->encoding());
+    if (source != nullptr) splitter_ = LineSplitter(source->encoding);
     marks_lines_ = splitter_.converts();
   }
 
@@ -171,7 +170,7 @@ Result<Descriptor> open_input(const std::string& path) {
 
 // If this configuration's service is not the one that listens, another instance on the port would take the messages.
 Result<void> check_own_listener(const Config& config, const SourceConfig& source) {
-  if (!source.factory->listen_address()) return {};
+  if (!source.listen) return {};
   const auto control = ControlClient::connect(config.control.socket);
   if (!control && control.error().kind == ErrorKind::not_found)
     return Error{ErrorKind::unavailable, "the service is not running; start it with `holdfast run`"};
@@ -280,7 +279,7 @@ class SerialSender {
     const std::string id = id_of_lines(message, *sender);
     NmeaFilter filter;
     SendReport report;
-    const bool takes_read_time = source_.factory->listen_address().has_value();
+    const bool takes_read_time = source_.listen.has_value();
     if (takes_read_time) message.headers.push_back({std::string(kReadAtHeader), ""});
     for (std::uint64_t number = 1, refused = 0;; ++number) {
       has_line_ = false;

@@ -6,7 +6,7 @@
 
 #include "appliance/base/state_marker.h"
 #include "appliance/gateway/refill/request_store.h"
-#include "appliance/intake/state/imaged_source.h"
+#include "appliance/intake/source_with_files.h"
 #include "appliance/intake/state/source_state.h"
 #include "appliance/service/config/target_state_file.h"
 #include "appliance/service/control/notifier.h"

@@ -185,7 +185,7 @@ Result<Json> sync_without_spool(const Config& config, const SyncOptions& options
   SyncTracker tracker("", Nanoseconds(0), /*spool_only=*/true);  // so that note() keeps the surveyed sources
   for (const Json& fields : survey.list()) {
     const auto source = std::ranges::find(config.sources, fields["name"].text(), &SourceConfig::name);
-    tracker.sources().note_survey(fields, source->type->name == "directory" && fields["absent"].flag());
+    tracker.sources().note_survey(fields, source->files != nullptr && fields["absent"].flag());
   }
   tracker.note({}, Nanoseconds(0));
   return tracker.result(Nanoseconds(0), false, "");

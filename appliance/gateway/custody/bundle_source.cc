@@ -55,9 +55,7 @@ class BundleSourceFactory final : public SourceFactory {
  public:
   BundleSourceFactory(const GatewayConfig& config, std::shared_ptr<BundleInbox> inbox) : inbox_(std::move(inbox)) {
     if (config.nats) address_ = config.subject;
-    if (!config.listener) return;
-    listen_ = config.listener->address;
-    address_.append(address_.empty() ? "" : " and ").append(listen_.text());
+    if (config.listener) address_.append(address_.empty() ? "" : " and ").append(config.listener->address.text());
   }
 
   // The keys are those of [gateway], which has its own checks.
@@ -69,12 +67,9 @@ class BundleSourceFactory final : public SourceFactory {
   }
   SourceInput input() const override { return {"gateway"}; }
   std::string address() const override { return address_; }
-  // Over NATS it is a listener too, without a port: nothing waits at it (S1).
-  std::optional<ListenAddress> listen_address() const override { return listen_; }
 
  private:
   const std::shared_ptr<BundleInbox> inbox_;
-  ListenAddress listen_{};
   std::string address_;
 };
 
@@ -86,6 +81,8 @@ SourceConfig bundle_source_config(const GatewayConfig& config, std::shared_ptr<B
   source.name = source.id = kBundleSourceName;
   source.lines = config.lines;
   source.type = &kType;
+  // Over NATS it is a listener too, without a port: nothing waits at it (S1).
+  source.listen = config.listener ? config.listener->address : ListenAddress();
   source.batch = kBundleSourceBatch;
   source.factory = std::make_shared<BundleSourceFactory>(config, std::move(inbox));
   return source;

@@ -30,7 +30,7 @@ void validate_listener(const ServerOptions& server, const SourceConfig& source, 
                        Findings& findings) {
   check_tls_pair(source.lines, server.tls_cert, server.tls_key, findings);
   for (const SourceConfig& other : earlier) {
-    const auto address = other.factory->listen_address();
+    const auto address = other.listen;
     if (!address || !address->overlaps(server.listen)) continue;
     findings.error(
         source.lines, "listen",

@@ -40,11 +40,4 @@ const char* encoding_rule(std::string_view value);
 // Unless the source `splits` its text, the key is an error.
 Charset read_encoding_key(ConfigTable& source, bool splits);
 
-// The factory of a source that has the key derives from this.
-class SourceWithEncoding {
- public:
-  virtual ~SourceWithEncoding() = default;
-  virtual const Charset& encoding() const = 0;
-};
-
 }  // namespace holdfast

@@ -67,8 +67,7 @@ std::vector<KnownSource> sources_of_state_files(const std::string& state_dir, st
   std::vector<KnownSource> known;
   for (const std::string& name : source_state_owners(state_dir)) {
     for (const SourceConfig& source : sources) {
-      const auto* factory = dynamic_cast<const StatefulSourceFactory*>(source.factory.get());
-      const auto input = factory == nullptr ? std::nullopt : factory->saved_input(name);
+      const auto input = source.factory->saved_input(name);
       if (!input) continue;
       known.push_back({name, hashed_input(*input), name});
       break;
@@ -145,8 +144,7 @@ void assign_source_ids(const std::string& state_dir, std::span<SourceConfig> sou
     sources[index].id = known[index].id;
     // Nothing else has the factory yet.
     const auto factory = std::const_pointer_cast<SourceFactory>(sources[index].factory);
-    if (auto* stateful = dynamic_cast<StatefulSourceFactory*>(factory.get()))
-      stateful->set_id(known[index].id, known[index].may_be_renamed);
+    factory->set_id(known[index].id, known[index].may_be_renamed);
   }
 }
 

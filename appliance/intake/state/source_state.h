@@ -53,34 +53,4 @@ class SourceStateFile {
   std::string state_dir_, name_, kind_;
 };
 
-struct SourceContext {
-  std::string site;  // as configured
-  std::string state_dir;
-  std::uint64_t max_record_bytes = 0;
-  std::string id{};             // as in SourceConfig
-  bool may_be_renamed = false;  // as in KnownSource
-  Nanoseconds ledger_window{0};
-  std::uint64_t spool_max_bytes = 0, spool_max_records = 0;
-  bool spool_evicts = false;
-};
-
-// A factory that needs settings from outside its table. They are set right after parsing, before validate().
-class StatefulSourceFactory : public SourceFactory {
- public:
-  void set_context(SourceContext context) { context_ = std::move(context); }
-  void set_id(std::string id, bool may_be_renamed) {
-    context_.id = std::move(id);
-    context_.may_be_renamed = may_be_renamed;
-  }
-  // What the state file of that id tells about its source. Nothing if it is of another kind than this source's, or
-  // may as well be left from a source that was removed.
-  virtual std::optional<SourceInput> saved_input(const std::string& /*id*/) const { return std::nullopt; }
-
- protected:
-  const SourceContext& context() const { return context_; }
-
- private:
-  SourceContext context_;
-};
-
 }  // namespace holdfast

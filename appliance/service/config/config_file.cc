@@ -125,14 +125,12 @@ SourceConfig read_source(ConfigTable& in, const Config& config) {
   source.type = &type;
   read_type_keys(in, named != nullptr, [&](ConfigTable& keys) {
     std::unique_ptr<SourceFactory> factory = type.parse(keys, source);
-    if (auto* stateful = dynamic_cast<StatefulSourceFactory*>(factory.get()))
-      stateful->set_context(
-          {config.appliance.site, config.appliance.state_dir, config.spool.limits.max_record_bytes, source.id,
-           false, config.spool.ledger_window, config.spool.limits.max_bytes, config.spool.limits.max_records,
-           !config.spool.evict.empty()});
+    factory->set_context({config.appliance.site, config.appliance.state_dir, config.spool.limits.max_record_bytes,
+                          source.id, false, config.spool.ledger_window, config.spool.limits.max_bytes,
+                          config.spool.limits.max_records, !config.spool.evict.empty()});
     source.factory = std::move(factory);
   });
-  const bool listens = source.factory->listen_address().has_value();  // so its messages have no stream position
+  const bool listens = source.listen.has_value();  // so its messages have no stream position
   source.identity = read_identity(in, listens ? IdentityRule{Strategy::request} : type.default_identity);
   in.count("batch", source.batch, 1, kLargestSourceBatch);
   in.choice<OnConflict>("on_conflict", source.on_conflict,

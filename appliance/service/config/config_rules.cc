@@ -365,7 +365,7 @@ void check_rules(const Config& config, Findings& findings) {
     const std::span earlier(config.sources.data(), &source);
     source.factory->validate(source, identities_of(config, source), earlier, findings);
     if (source.omits_payload()) check_omitted_payloads(config, source, findings);
-    if (source.factory->sends_pieces()) check_targets_of_pieces(config, source, findings);
+    if (source.sends_pieces) check_targets_of_pieces(config, source, findings);
   }
   for (const RouteConfig& route : config.routes) check_omitted_payloads(config, route, findings);
   for (const TargetConfig& target : config.targets) {

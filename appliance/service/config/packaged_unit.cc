@@ -109,10 +109,10 @@ void read_device_paths(ConfigTable& top, std::map<int, DropDirectory>& drops_by_
   std::vector<std::string_view> types;
   std::ranges::transform(source_types(), std::back_inserter(types), &SourceType::name);
   top.each("source", [&](ConfigTable& in) {
-    SourceTraits traits;
-    traits.lines = in.lines();
-    if (const auto type = in.required_choice("type", types)) (void)source_types()[*type].parse(in, traits);
-    if (const auto* drop = std::any_cast<DropDirectory>(&traits.origin))
+    SourceConfig source;
+    source.lines = in.lines();
+    if (const auto type = in.required_choice("type", types)) (void)source_types()[*type].parse(in, source);
+    if (const auto* drop = std::any_cast<DropDirectory>(&source.origin))
       drops_by_line[in.lines().of("directory")] = *drop;
   });
   top.each("target", [&](ConfigTable& in) { (void)read_target(in, config); });

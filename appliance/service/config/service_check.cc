@@ -66,7 +66,7 @@ void check_unit_ports(const ServiceUnit& unit, const AnyConfig& loaded, Findings
                                "CapabilityBoundingSet and AmbientCapabilities",
                                first_open, unit.name()));
   };
-  for (const SourceConfig& source : config.sources) check(source.factory->listen_address(), source.lines);
+  for (const SourceConfig& source : config.sources) check(source.listen, source.lines);
   check(config.web.listen, config.web.lines);
   check(loaded.gateway_listen, loaded.gateway_lines);
 }

@@ -7,6 +7,7 @@
 #include <mutex>
 
 #include "appliance/intake/present_files.h"
+#include "appliance/intake/source_with_files.h"
 #include "appliance/service/config/route_reach.h"
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/reading/source_time.h"
@@ -77,7 +78,7 @@ bool check_source_files(const SourceConfig& source, Findings& findings) {
 }
 
 void check_present_times(const Config& config, const SourceConfig& source, Findings& findings) {
-  const auto* files = dynamic_cast<const SourceWithFiles*>(source.factory.get());
+  const SourceWithFiles* files = source.files;
   if (files == nullptr) return;
   if (source.time == nullptr) return check_unread_time(config, source, *files, findings);
   const std::optional<TimeTrial> trial =

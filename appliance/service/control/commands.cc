@@ -54,7 +54,7 @@ Result<Json> status(const Premises& premises, const Json&) {
 
 Result<Json> begin_catch_up(const Premises& premises, const Json&) {
   for (std::size_t index = 0; index < premises.sources.size() && premises.begin_catch_up; ++index) {
-    if (premises.sources[index].factory->listen_address()) continue;
+    if (premises.sources[index].listen) continue;
     if (premises.losses != nullptr) premises.losses->begin_catch_up(premises.sources[index].name);
     premises.begin_catch_up(index);
   }
@@ -74,7 +74,7 @@ Json::List catch_up_of_sources(const Premises& premises,
   bool is_reading = false;
   Json::List sources;
   for (const std::size_t index : order) {
-    if (premises.sources[index].factory->listen_address()) continue;
+    if (premises.sources[index].listen) continue;
     const bool waits = is_reading && premises.sources[index].is_from_hub();
     const std::optional<CatchUp> answer = waits ? CatchUp{CatchUp::State::connecting} : premises.catch_up(index);
     is_reading = is_reading || (answer && answer->state == CatchUp::State::reading);
@@ -84,7 +84,7 @@ Json::List catch_up_of_sources(const Premises& premises,
         Json::Fields{{"name", premises.sources[index].name},
                      {"state", answer ? kStates.at(static_cast<std::size_t>(answer->state)) : "not_asked"},
                      {"text", answer ? answer->text : ""},
-                     {"is_server", premises.sources[index].type->name != "directory"}});
+                     {"is_server", premises.sources[index].files == nullptr}});
     if (premises.sources[index].is_from_hub()) sources.back().set("target", premises.sources[index].gateway_target);
     if (answer && answer->state == CatchUp::State::done && premises.losses != nullptr &&
         premises.losses->show_new_loss(premises.sources[index].name))
@@ -104,7 +104,7 @@ Sequence awaited_join(Spool& spool, const SourceConfig& source, const SpoolStatu
     return target != status.targets.end() && !target->optional && !oldest[target->name].is_null();
   };
   Sequence newest = 0;
-  for (const LargeFile& file : source.factory->large_files()) {
+  for (const LargeFile& file : large_files_of(source)) {
     const auto record = file.closing ? find_queued_closing(spool, *file.closing) : std::nullopt;
     if (!record || std::ranges::none_of(record->waiting, is_pending)) return 0;
     newest = std::max(newest, record->sequence);

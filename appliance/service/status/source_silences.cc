@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "appliance/intake/retried_input.h"
 #include "appliance/service/status/status_text.h"
 #include "crypto/text.h"
 #include "forwarder/settings/quantity.h"
@@ -81,7 +80,7 @@ SourceSilences::SourceSilences(FileSystem& files, std::span<const SourceConfig> 
   for (const SourceConfig& source : sources) {
     const SourceStateFile file(files, source.id + "+silence", "silence");
     const Nanoseconds length = load_silence(file);
-    const bool listens = !now.boot_id.empty() && source.factory && source.factory->listen_address();
+    const bool listens = !now.boot_id.empty() && source.listen;
     const std::string heard_file = source_state_name(source.id + "+heard");
     if (source.expect_every == Nanoseconds(0)) {
       // Messages are not noted now, so the silence would be outdated when the key returns.
@@ -91,8 +90,7 @@ SourceSilences::SourceSilences(FileSystem& files, std::span<const SourceConfig> 
     }
     silences_.push_back({source.name, source.expect_every, file, length, length, {}, {}, kFirstSilenceSave});
     if (!listens) continue;
-    if (const auto* input = dynamic_cast<const RetriedInput*>(source.factory.get());
-        input != nullptr && input->producers_retry()) {
+    if (source.producers_retry) {
       if (files.inspect(heard_file)) (void)files.remove(heard_file);
       continue;
     }

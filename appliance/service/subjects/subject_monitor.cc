@@ -61,9 +61,7 @@ class SubjectMonitor final : public SubjectWatch {
         clock_(clock) {
     for (const SourceConfig& source : config.sources) {
       sources_[crc32c(as_bytes(source.name))] = {
-          .name = source.name,
-          .relays = has_relay_key(source.lines),
-          .reads_files = source.type != nullptr && source.type->name == "directory"};
+          .name = source.name, .relays = has_relay_key(source.lines), .reads_files = source.files != nullptr};
     }
     if (const auto file = read_file(state_, kSubjectsFile, kMostSubjectsFileBytes); file && cipher_)
       list_.decode(cipher_->open(*file).value_or(Bytes()), wall_);

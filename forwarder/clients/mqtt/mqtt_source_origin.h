@@ -13,6 +13,10 @@ struct MqttSourceOrigin {
   MqttVersion protocol = MqttVersion::v5;
   std::string client_id;  // empty: the default for the site and the source's name
   std::vector<std::string> filters;
+
+  std::string client_id_at(const std::string& site, const std::string& source_id) const {
+    return client_id.empty() ? default_mqtt_client_id(site, source_id) : client_id;
+  }
 };
 
 // That of a listener.

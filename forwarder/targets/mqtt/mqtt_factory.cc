@@ -118,9 +118,7 @@ class MqttTargetFactory final : public TargetFactory {
     for (const SourceTraits* source : sources) {
       const MqttSourceOrigin* origin = origin_on_same_broker(*source);
       if (origin == nullptr) continue;
-      const std::string id =
-          origin->client_id.empty() ? default_mqtt_client_id(options_.site, source->id) : origin->client_id;
-      if (id == options_.client.client_id)
+      if (origin->client_id_at(options_.site, source->id) == options_.client.client_id)
         in.complain("client_id", "is also that of source \"" + source->name +
                                      "\", whose session and queued messages the broker would discard; set another");
     }

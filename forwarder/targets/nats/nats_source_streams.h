@@ -13,6 +13,7 @@ namespace holdfast {
 struct SourceStream {
   NatsOptions nats;
   StreamId configured;
+  std::string consumer = {};
   // As last seen by refresh().
   std::string server_id = {};
   std::optional<StreamSettings> settings = {};

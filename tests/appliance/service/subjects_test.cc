@@ -5,6 +5,7 @@
 #include <deque>
 #include <random>
 
+#include "appliance/service/config/config_file.h"
 #include "appliance/service/control/subject_watch.h"
 #include "appliance/service/notify/notify_message.h"
 #include "appliance/service/subjects/subject_list.h"
@@ -180,8 +181,8 @@ TEST_F(DeviceSubjects, Repeat_IsASignOfLife_UnlessItIsAFileThatIsReadAgain) {
   run(1h);
   hear(sensor_subject(1), repeat);
   EXPECT_EQ(problem(), "");
-  static const SourceType directory{"directory", nullptr, {}};
-  config.sources[0].type = &directory;
+  static const LoadedConfig directory = parse_config("[[source]]\ntype = \"directory\"\n", "/");
+  config.sources[0].files = directory.config.sources.at(0).files;
   restart();
   run(1h);
   hear(sensor_subject(1), repeat);

@@ -7,6 +7,7 @@
 
 #include "appliance/base/quoting.h"
 #include "appliance/cli/setup/init_config.h"
+#include "appliance/intake/source_with_files.h"
 #include "appliance/service/config/route_reach.h"
 #include "spool/base/ascii.h"
 
@@ -165,10 +166,6 @@ class SourceCompletion {
   ConfigDocument& document_;
 };
 
-const SourceWithFiles* files_of_source(const SourceConfig& source) {
-  return dynamic_cast<const SourceWithFiles*>(source.factory.get());
-}
-
 }  // namespace
 
 Result<void> survey_existing_sources(const AddOptions& options, const Config& config, ConfigDocument& document,
@@ -184,7 +181,7 @@ Result<void> survey_existing_sources(const AddOptions& options, const Config& co
   for (const SourceConfig& source : config.sources) {
     const auto produces = [&](const std::string& pattern) { return source.may_produce(pattern); };
     if (!plan.table_subjects.empty() && std::ranges::none_of(plan.table_subjects, produces)) continue;
-    const SourceWithFiles* factory = files_of_source(source);
+    const SourceWithFiles* factory = source.files;
     const ConfigDocument::Section* section = section_of_source(document, source);
     PresentFiles files = factory != nullptr ? factory->present_files() : PresentFiles();
     const bool has_rows = section != nullptr && (files.format.csv || files.format.splits_lines);
@@ -199,7 +196,7 @@ Result<void> survey_existing_sources(const AddOptions& options, const Config& co
 Result<Addition> plan_completion(const AddOptions& options, const Config& config, ConfigDocument& document,
                                  InitPlan plan, const Ask& ask) {
   const auto source = std::ranges::find(config.sources, options.init.sample.completes, &SourceConfig::name);
-  const SourceWithFiles* factory = source != config.sources.end() ? files_of_source(*source) : nullptr;
+  const SourceWithFiles* factory = source != config.sources.end() ? source->files : nullptr;
   const ConfigDocument::Section* section = factory != nullptr ? section_of_source(document, *source) : nullptr;
   if (section == nullptr)
     return Error{ErrorKind::invalid, "--complete must name a [[source]] of the type directory; the sources are " +

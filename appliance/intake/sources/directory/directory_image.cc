@@ -1,8 +1,8 @@
 #include "appliance/intake/sources/directory/directory_image.h"
 
 #include "appliance/base/locked_file.h"
+#include "appliance/intake/source_with_files.h"
 #include "appliance/intake/sources/directory/drop/stored_claims.h"
-#include "appliance/intake/state/imaged_source.h"
 
 namespace holdfast {
 

@@ -11,6 +11,7 @@
 #include "appliance/intake/listener/listener_config.h"
 #include "appliance/intake/present_files.h"
 #include "appliance/intake/rows/undecoded_row.h"
+#include "appliance/intake/source_with_files.h"
 #include "appliance/intake/sources/directory/directory_image.h"
 #include "appliance/intake/sources/directory/directory_preview.h"
 #include "appliance/intake/sources/directory/directory_sender.h"
@@ -21,8 +22,6 @@
 #include "appliance/intake/sources/directory/follow/follow_source.h"
 #include "appliance/intake/sources/directory/follow/upgrade_check.h"
 #include "appliance/intake/sources/directory/sample/time_search.h"
-#include "appliance/intake/state/imaged_source.h"
-#include "appliance/intake/state/released_files.h"
 #include "appliance/intake/state/source_state.h"
 #include "forwarder/reading/source_time.h"
 #include "forwarder/reading/stored_text.h"
@@ -36,20 +35,15 @@ namespace {
 
 constexpr std::uint64_t kMostKeepFree = kGiB << 20U;
 
-class DirectorySourceFactory final : public StatefulSourceFactory,
-                                     public ImagedSource,
-                                     public ReleasesFiles,
-                                     public SourceWithFiles,
-                                     public SourceWithEncoding,
-                                     public StoredText {
+class DirectorySourceFactory final : public SourceFactory, public SourceWithFiles, public StoredText {
  public:
-  DirectorySourceFactory(ConfigTable& in, SourceTraits& traits) {
-    options_.name = traits.name;
+  DirectorySourceFactory(ConfigTable& in, SourceConfig& source) {
+    options_.name = source.name;
     in.required_text("directory", options_.directory, path_rule);
     while (options_.directory.size() > 1 && options_.directory.ends_with('/')) options_.directory.pop_back();
-    options_.subject = kDefaultSubjectPrefix + traits.name;
+    options_.subject = kDefaultSubjectPrefix + source.name;
     options_.has_default_subject = !in.has("subject");
-    if (!in.text("subject", options_.subject, subject_rule) && !traits.name.empty() && !valid_subject(options_.subject))
+    if (!in.text("subject", options_.subject, subject_rule) && !source.name.empty() && !valid_subject(options_.subject))
       in.complain("subject", "is missing, and the source's name does not make a valid one; set it", "name");
     in.texts("include", options_.include, include_rule,
              "is empty; list a pattern, or remove the key to take every file");
@@ -71,18 +65,22 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
     read_keep_free(in);
     if (!options_.follows) writers_ = WriterWatch::of(options_.directory);
     if (options_.csv && !options_.csv->time.columns.empty())
-      traits.time = SourceTime::of_columns(options_.csv->time.columns, options_.csv->time.syntax);
+      source.time = SourceTime::of_columns(options_.csv->time.columns, options_.csv->time.syntax);
     if (options_.csv && in.has("time"))
       in.complain("time", R"(cannot be used with split = "csv"; name the columns like csv = { time = "Date" })");
     options_.has_time_key = in.has("time");
     states_loggers_ = in.has("loggers");
-    traits.names_files = options_.loggers != Loggers::one;
+    source.names_files = options_.loggers != Loggers::one;
     in.choice<OwnTimeKey>("own_time", options_.own_time,
                           {{"unchecked", OwnTimeKey::unchecked}, {"ignored", OwnTimeKey::ignored}});
-    if (traits.time != nullptr || in.has("time")) options_.own_time = OwnTimeKey::unset;
-    if (valid_subject(options_.subject)) traits.subjects = {options_.subject};
+    if (source.time != nullptr || in.has("time")) options_.own_time = OwnTimeKey::unset;
+    if (valid_subject(options_.subject)) source.subjects = {options_.subject};
     if (!options_.directory.empty())
-      traits.origin = DropDirectory{options_.directory, options_.exclude, only_reads(), named_files()};
+      source.origin = DropDirectory{options_.directory, options_.exclude, only_reads(), named_files()};
+    source.sends_pieces = sends_pieces();
+    source.encoding = options_.encoding;
+    source.files = this;
+    source.stored_text = this;
   }
 
   void validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
@@ -111,7 +109,6 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
     if (options_.follows) check_former_positions(options(), states_loggers_, lines, findings);
   }
 
-  const Charset& encoding() const override { return options_.encoding; }
   Result<std::optional<Bytes>> decode(ByteView payload) const override {
     return options_.csv ? decode_stored_row(*options_.csv, payload) : decode_stored_line(options_.encoding, payload);
   }
@@ -159,7 +156,6 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
                          kept != nullptr && found > 0, "file"};
   }
 
-  bool sends_pieces() const override { return options_.pieces_above > 0; }
   std::vector<LargeFile> large_files() const override {
     return sends_pieces() ? load_large_files(transfers_file()) : std::vector<LargeFile>();
   }
@@ -214,6 +210,8 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
   Result<void> prepare_for_image() const override { return prepare_directory_for_image(options()); }
 
  private:
+  bool sends_pieces() const { return options_.pieces_above > 0; }
+
   SourceStateFile transfers_file() const {
     return {context().state_dir, context().id + kFileTransfersSuffix, kFileTransfersKind};
   }
@@ -311,8 +309,8 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
   bool ignores_pieces_above_ = false, states_loggers_ = false;
 };
 
-std::unique_ptr<SourceFactory> parse_directory_source(ConfigTable& in, SourceTraits& traits) {
-  return std::make_unique<DirectorySourceFactory>(in, traits);
+std::unique_ptr<SourceFactory> parse_directory_source(ConfigTable& in, SourceConfig& source) {
+  return std::make_unique<DirectorySourceFactory>(in, source);
 }
 
 void report_stored_file_losses(const std::string& state_dir, const std::string& id, SourceStatus& status) {

@@ -30,11 +30,11 @@ class GatewaySource final : public Source {
   const std::shared_ptr<MessageInbox> inbox_;
 };
 
-class GatewaySourceFactory final : public StatefulSourceFactory {
+class GatewaySourceFactory final : public SourceFactory {
  public:
-  GatewaySourceFactory(ConfigTable& in, SourceTraits& traits) {
+  GatewaySourceFactory(ConfigTable& in, SourceConfig& source) {
     in.required_text("target", target_, any_text_rule);
-    traits.gateway_target = target_;
+    source.gateway_target = target_;
     in.duration("poll", poll_, std::chrono::seconds(1), std::chrono::days(365));
     for (const char* key : {"identity", "on_conflict", "on_duplicate"}) {
       if (in.has(key)) in.complain(key, "does not apply, because the hub gives each message its key; remove it");
@@ -80,8 +80,8 @@ class GatewaySourceFactory final : public StatefulSourceFactory {
   mutable std::shared_ptr<MessageInbox> inbox_;
 };
 
-std::unique_ptr<SourceFactory> parse_gateway_source(ConfigTable& in, SourceTraits& traits) {
-  return std::make_unique<GatewaySourceFactory>(in, traits);
+std::unique_ptr<SourceFactory> parse_gateway_source(ConfigTable& in, SourceConfig& source) {
+  return std::make_unique<GatewaySourceFactory>(in, source);
 }
 
 }  // namespace

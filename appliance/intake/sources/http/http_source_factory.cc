@@ -1,7 +1,6 @@
 // The configuration of `type = "http"` sources.
 
 #include "appliance/intake/listener/listener_config.h"
-#include "appliance/intake/retried_input.h"
 #include "appliance/intake/source_type.h"
 #include "appliance/intake/sources/http/http_sender.h"
 #include "appliance/intake/sources/http/http_source.h"
@@ -21,11 +20,12 @@ const char* token_parameter_rule(std::string_view value) {
                                                          : "must be the name of a query parameter, like \"key\"";
 }
 
-class HttpSourceFactory final : public SourceFactory, public RetriedInput, public SourceWithEncoding {
+class HttpSourceFactory final : public SourceFactory {
  public:
-  HttpSourceFactory(ConfigTable& in, SourceTraits& traits) {
-    options_.name = traits.name;
+  HttpSourceFactory(ConfigTable& in, SourceConfig& source) {
+    options_.name = source.name;
     read_listener_keys(in, options_.server, options_.token_file);
+    source.listen = options_.server.listen;
     std::string subject;
     in.text("subject", subject, request_subject_rule);
     options_.subject = RequestSubject::parse(subject).value_or(RequestSubject());
@@ -33,10 +33,11 @@ class HttpSourceFactory final : public SourceFactory, public RetriedInput, publi
       in.warn("token_parameter", "is removed from requests but not checked; set token_file to require a token");
     in.flag("accept_get", options_.accept_get);
     in.flag("producers_retry", options_.producers_retry);
+    source.producers_retry = options_.producers_retry;
     in.flag("relay", options_.relay);
     bool orders_by_path = false;
     in.flag("order_by_path", orders_by_path);
-    traits.relays = options_.relay && !orders_by_path;
+    source.relays = options_.relay && !orders_by_path;
     in.count("success_status", options_.success_status, 200, 204);
     enum class BodySplit : std::uint8_t { none, lines, influx };
     BodySplit split = BodySplit::none;
@@ -44,8 +45,8 @@ class HttpSourceFactory final : public SourceFactory, public RetriedInput, publi
                          {{"none", BodySplit::none}, {"lines", BodySplit::lines}, {"influx", BodySplit::influx}});
     options_.split_lines = split != BodySplit::none;
     options_.speaks_influx = split == BodySplit::influx;
-    options_.encoding = read_encoding_key(in, options_.split_lines);
-    if (std::string pattern = options_.subject.pattern(); pattern != ">") traits.subjects = {std::move(pattern)};
+    source.encoding = options_.encoding = read_encoding_key(in, options_.split_lines);
+    if (std::string pattern = options_.subject.pattern(); pattern != ">") source.subjects = {std::move(pattern)};
   }
 
   void validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
@@ -53,8 +54,6 @@ class HttpSourceFactory final : public SourceFactory, public RetriedInput, publi
     refuse_stream_sequence("HTTP", source, identities, findings);
     validate_listener(options_.server, source, earlier, findings);
   }
-
-  const Charset& encoding() const override { return options_.encoding; }
 
   void check_environment(const KeyLines& lines, Findings& findings) const override {
     check_listener_environment(options_.server, options_.token_file, lines, findings);
@@ -76,15 +75,14 @@ class HttpSourceFactory final : public SourceFactory, public RetriedInput, publi
     return preview_http_source(options_, std::move(message), into);
   }
   Result<std::unique_ptr<Sender>> create_sender() const override { return make_http_sender(options_); }
-  std::optional<ListenAddress> listen_address() const override { return options_.server.listen; }
-  bool producers_retry() const override { return options_.producers_retry; }
+  std::string address() const override { return options_.server.listen.text(); }
 
  private:
   HttpSourceOptions options_;
 };
 
-std::unique_ptr<SourceFactory> parse_http_source(ConfigTable& in, SourceTraits& traits) {
-  return std::make_unique<HttpSourceFactory>(in, traits);
+std::unique_ptr<SourceFactory> parse_http_source(ConfigTable& in, SourceConfig& source) {
+  return std::make_unique<HttpSourceFactory>(in, source);
 }
 
 }  // namespace

@@ -28,18 +28,18 @@ std::vector<std::string> subjects_of_filters(const std::vector<std::string>& fil
   return subjects;
 }
 
-class SubscriberFactory final : public StatefulSourceFactory {
+class SubscriberFactory final : public SourceFactory {
  public:
-  SubscriberFactory(ConfigTable& in, SourceTraits& traits) {
-    options_.name = traits.name;
+  SubscriberFactory(ConfigTable& in, SourceConfig& source) {
+    options_.name = source.name;
     options_.is_default_id = !in.has("client_id");
-    read_mqtt_client(in, "", traits.name, options_.client);
+    read_mqtt_client(in, "", source.name, options_.client);
     read_filters(in);
     options_.waited_time = read_waited_time(in);
-    traits.subjects = subjects_of_filters(options_.filters);
-    if (std::ranges::count(traits.subjects, ">") > 0) traits.subjects.clear();
+    source.subjects = subjects_of_filters(options_.filters);
+    if (std::ranges::count(source.subjects, ">") > 0) source.subjects.clear();
     const MqttClientOptions& client = options_.client;
-    traits.origin =
+    source.origin =
         MqttSourceOrigin{client.url, client.protocol, options_.is_default_id ? "" : client.client_id, options_.filters};
   }
 
@@ -49,10 +49,9 @@ class SubscriberFactory final : public StatefulSourceFactory {
     check_mqtt_client(client, source.lines, findings);
     refuse_stream_sequence("MQTT", source, identities, findings);
     for (const SourceConfig& other : earlier) {
-      const auto* factory = dynamic_cast<const SubscriberFactory*>(other.factory.get());
-      if (factory == nullptr || other.name == source.name) continue;
-      const MqttClientOptions others = factory->options().client;
-      if (!is_same_broker(client.url, others.url) || client.client_id != others.client_id) continue;
+      const auto* origin = std::any_cast<MqttSourceOrigin>(&other.origin);
+      if (origin == nullptr || other.name == source.name || !is_same_broker(client.url, origin->url)) continue;
+      if (client.client_id != origin->client_id_at(context().site, other.id)) continue;
       findings.error(source.lines, "client_id",
                      fmt::format("is also used by source \"{}\", so they would disconnect each other; give each its "
                                  "own{}",
@@ -128,11 +127,11 @@ class SubscriberFactory final : public StatefulSourceFactory {
   SubscriberOptions options_;  // without what options() adds
 };
 
-std::unique_ptr<SourceFactory> parse_mqtt_source(ConfigTable& in, SourceTraits& traits) {
-  if (in.has("listen")) return parse_mqtt_listener(in, traits);
+std::unique_ptr<SourceFactory> parse_mqtt_source(ConfigTable& in, SourceConfig& source) {
+  if (in.has("listen")) return parse_mqtt_listener(in, source);
   if (!in.has("url"))
     in.complain("listen", "is missing; set url to subscribe to a broker, or listen to accept devices directly");
-  return std::make_unique<SubscriberFactory>(in, traits);
+  return std::make_unique<SubscriberFactory>(in, source);
 }
 
 // NOLINTNEXTLINE(performance-unnecessary-value-param): SourceType sets the signature.

@@ -78,15 +78,14 @@ void read_consumer(ConfigTable& in, NatsSourceOptions& source) {
 // One name at one site is one stream, in every key.
 void check_streams(const NatsSourceOptions& source, const KeyLines& lines, const SourceConfig& earlier,
                    Findings& findings) {
-  const auto* factory = dynamic_cast<const NatsSourceFactory*>(earlier.factory.get());
-  if (factory == nullptr || source.stream.empty() || source.stream != earlier.stream) return;
-  const NatsSourceOptions& other = factory->options();
-  if (source.nats.url != other.nats.url || source.domain != other.domain) {
+  const auto* other = std::any_cast<SourceStream>(&earlier.origin);
+  if (other == nullptr || source.stream.empty() || source.stream != earlier.stream) return;
+  if (source.nats.url != other->nats.url || source.domain != other->configured.domain) {
     findings.error(lines, "stream",
                    '"' + source.stream + "\" is also read by source \"" + earlier.name +
                        "\" from another server or domain, so their keys could collide; use distinct stream names" +
                        earlier.lines.elsewhere("stream"));
-  } else if (source.consumer.name == other.consumer.name) {
+  } else if (source.consumer.name == other->consumer) {
     findings.error(lines, "consumer",
                    '"' + source.consumer.name + "\" is also used by source \"" + earlier.name +
                        "\", so they would split its messages; give each its own consumer" +
@@ -178,16 +177,16 @@ void report_stored_nats_losses(const std::string& state_dir, const std::string& 
   report_removed_messages(LossNotice(state_dir, removed_messages_notice(id)), status);
 }
 
-std::unique_ptr<SourceFactory> parse_nats_source(ConfigTable& in, SourceTraits& traits) {
-  if (in.has("listen")) return parse_nats_listener(in, traits);
-  return std::make_unique<NatsSourceFactory>(in, traits);
+std::unique_ptr<SourceFactory> parse_nats_source(ConfigTable& in, SourceConfig& source) {
+  if (in.has("listen")) return parse_nats_listener(in, source);
+  return std::make_unique<NatsSourceFactory>(in, source);
 }
 
 }  // namespace
 
-NatsSourceFactory::NatsSourceFactory(ConfigTable& in, SourceTraits& traits) : consumer_named_(in.has("consumer")) {
-  options_.name = traits.name;
-  options_.nats = read_address(in, traits.name);
+NatsSourceFactory::NatsSourceFactory(ConfigTable& in, SourceConfig& source) : consumer_named_(in.has("consumer")) {
+  options_.name = source.name;
+  options_.nats = read_address(in, source.name);
   in.required_text("stream", options_.stream, nats_name_rule);
   read_consumer(in, options_);
   in.text("dead_letter", dead_letter_, subject_rule);
@@ -196,10 +195,10 @@ NatsSourceFactory::NatsSourceFactory(ConfigTable& in, SourceTraits& traits) : co
     in.complain("headers_only", "cannot be combined with provenance", "provenance");
 
   // Routes see the subjects of restored records, which need not be those of the stream.
-  if (!options_.provenance) traits.subjects = options_.consumer.subjects;
-  traits.stream = options_.stream;
-  if (options_.consumer.headers_only) traits.payload_omitted_by = "headers_only";
-  traits.origin = SourceStream{options_.nats, {options_.stream, options_.domain}};
+  if (!options_.provenance) source.subjects = options_.consumer.subjects;
+  source.stream = options_.stream;
+  if (options_.consumer.headers_only) source.payload_omitted_by = "headers_only";
+  source.origin = SourceStream{options_.nats, {options_.stream, options_.domain}, options_.consumer.name};
 }
 
 void NatsSourceFactory::validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,

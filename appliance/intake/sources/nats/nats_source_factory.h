@@ -7,9 +7,9 @@
 
 namespace holdfast {
 
-class NatsSourceFactory final : public StatefulSourceFactory {
+class NatsSourceFactory final : public SourceFactory {
  public:
-  NatsSourceFactory(ConfigTable& in, SourceTraits& traits);
+  NatsSourceFactory(ConfigTable& in, SourceConfig& source);
 
   void validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
                 std::span<const SourceConfig> earlier, Findings& findings) const override;

@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include "appliance/intake/retried_input.h"
 #include "spool/fs/state_frame.h"
 #include "tests/support/sim/simulated_file_system.h"
 
@@ -176,25 +175,12 @@ TEST_F(SilentSource, StoredSilence_IsInMilliseconds) {
   EXPECT_TRUE(is_silent());
 }
 
-struct SilenceListenerFactory final : SourceFactory, RetriedInput {
-  explicit SilenceListenerFactory(bool retry = false) : retries(retry) {}
-  bool producers_retry() const override { return retries; }
-  void validate(const SourceConfig&, std::span<const AppliedIdentity>, std::span<const SourceConfig>,
-                Findings&) const override {}
-  void check_environment(const KeyLines&, Findings&) const override {}
-  std::unique_ptr<Source> create(const SourceConfig&, SpoolGate&) const override { return nullptr; }
-  SourceInput input() const override { return {}; }
-  std::optional<ListenAddress> listen_address() const override { return ListenAddress(); }
-
-  bool retries;
-};
-
 // The gauge is a listener that expects a message every hour. It has just got one, after a day with many.
 class SilentListener : public SilentSource {
  protected:
   SilentListener() {
     sources[0].expect_every = 1h;
-    sources[0].factory = std::make_shared<SilenceListenerFactory>();
+    sources[0].listen.emplace();
     restart_after(0s);
     for (int message = 0; message < 24 * 60; ++message) {
       now += 1min;
@@ -266,7 +252,7 @@ TEST_F(SilentListener, FirstStart_OrAMoveToARunningMachine_IsNoGap) {
 
 TEST_F(SilentListener, ProducersThatRetry_LeaveNoGap_AlsoIfTheKeyIsRemovedLater) {
   for (const bool retry : {true, false}) {
-    sources[0].factory = std::make_shared<SilenceListenerFactory>(retry);
+    sources[0].producers_retry = retry;
     restart_after(48h);
     EXPECT_FALSE(is_silent()) << retry;
   }

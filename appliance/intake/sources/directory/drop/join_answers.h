@@ -32,9 +32,9 @@ Result<std::vector<JoinAnswer>> load_join_answers(const SourceStateFile& state,
 // The answers of all targets together. Nothing if there is none.
 std::optional<JoinAnswer> answer_to(const RecordId& closing, const std::vector<JoinAnswer>& answers);
 
-// See SourceFactory::takes_over_join().
+// See SourceWithFiles::takes_over_join().
 bool note_join_answer(const SourceStateFile& state, Spool& spool, const RecordId& closing, const Outcome& outcome);
-// See SourceFactory::large_files().
+// See SourceWithFiles::large_files().
 std::vector<LargeFile> load_large_files(const SourceStateFile& state);
 
 }  // namespace holdfast

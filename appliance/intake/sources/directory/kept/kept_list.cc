@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "appliance/base/locked_file.h"
-#include "appliance/intake/state/imaged_source.h"
+#include "appliance/intake/source_with_files.h"
 #include "spool/fs/state_file.h"
 #include "spool/fs/state_frame.h"
 

@@ -1,7 +1,6 @@
 #include "appliance/intake/sources/mqtt/listener/listener_factory.h"
 
 #include "appliance/intake/listener/listener_config.h"
-#include "appliance/intake/retried_input.h"
 #include "appliance/intake/sources/mqtt/common/mqtt_sending.h"
 #include "appliance/intake/sources/mqtt/listener/listener_client.h"
 #include "appliance/intake/sources/mqtt/listener/listener_sender.h"
@@ -11,16 +10,18 @@
 namespace holdfast {
 namespace {
 
-class ListenerFactory final : public StatefulSourceFactory, public RetriedInput {
+class ListenerFactory final : public SourceFactory {
  public:
-  ListenerFactory(ConfigTable& in, SourceTraits& traits) {
-    options_.name = traits.name;
+  ListenerFactory(ConfigTable& in, SourceConfig& source) {
+    options_.name = source.name;
     read_listener_keys(in, options_.server, options_.token_file);
+    source.listen = options_.server.listen;
     in.flag("keep_wills", options_.keeps_wills);
     in.flag("producers_retry", options_.producers_retry);
+    source.producers_retry = options_.producers_retry;
     options_.waited_time = read_waited_time(in);
     const ListenAddress& listen = options_.server.listen;
-    traits.origin = MqttListenerOrigin{{false, listen.is_wildcard() ? "127.0.0.1" : listen.host, listen.port}};
+    source.origin = MqttListenerOrigin{{false, listen.is_wildcard() ? "127.0.0.1" : listen.host, listen.port}};
     for (const char* key : {"url", "topics"}) {
       if (in.has(key))
         in.complain(key, "is for subscribing to a broker, and conflicts with listen; keep one", "listen");
@@ -57,8 +58,7 @@ class ListenerFactory final : public StatefulSourceFactory, public RetriedInput 
     return preview_publish(std::move(message), MqttVersion::v5, into);
   }
   Result<std::unique_ptr<Sender>> create_sender() const override { return make_listener_sender(options_); }
-  std::optional<ListenAddress> listen_address() const override { return options_.server.listen; }
-  bool producers_retry() const override { return options_.producers_retry; }
+  std::string address() const override { return options_.server.listen.text(); }
 
  private:
   MqttListenerOptions options_;
@@ -66,8 +66,8 @@ class ListenerFactory final : public StatefulSourceFactory, public RetriedInput 
 
 }  // namespace
 
-std::unique_ptr<SourceFactory> parse_mqtt_listener(ConfigTable& in, SourceTraits& traits) {
-  return std::make_unique<ListenerFactory>(in, traits);
+std::unique_ptr<SourceFactory> parse_mqtt_listener(ConfigTable& in, SourceConfig& source) {
+  return std::make_unique<ListenerFactory>(in, source);
 }
 
 }  // namespace holdfast

@@ -8,6 +8,6 @@
 namespace holdfast {
 
 // As SourceType::parse.
-std::unique_ptr<SourceFactory> parse_mqtt_listener(ConfigTable& in, SourceTraits& traits);
+std::unique_ptr<SourceFactory> parse_mqtt_listener(ConfigTable& in, SourceConfig& source);
 
 }  // namespace holdfast

@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "appliance/intake/listener/listener_config.h"
-#include "appliance/intake/retried_input.h"
 #include "appliance/intake/sources/nats/listener/nats_listener_sender.h"
 #include "appliance/intake/sources/nats/listener/nats_peer.h"
 #include "appliance/intake/state/source_state.h"
@@ -13,16 +12,18 @@
 namespace holdfast {
 namespace {
 
-class NatsListenerFactory final : public StatefulSourceFactory, public RetriedInput {
+class NatsListenerFactory final : public SourceFactory {
  public:
-  NatsListenerFactory(ConfigTable& in, SourceTraits& traits) {
-    options_.name = traits.name;
+  NatsListenerFactory(ConfigTable& in, SourceConfig& source) {
+    options_.name = source.name;
     read_listener_keys(in, options_.server, options_.token_file);
+    source.listen = options_.server.listen;
     in.required_text("stream", options_.stream, nats_name_rule);
     in.texts("inbox_prefixes", options_.inbox_prefixes, subject_rule, "is empty; add an entry or remove the key");
     in.flag("producers_retry", options_.producers_retry);
+    source.producers_retry = options_.producers_retry;
     const ListenAddress& listen = options_.server.listen;
-    traits.origin = NatsListenerOrigin{listen.is_wildcard() ? "127.0.0.1" : listen.host, listen.port};
+    source.origin = NatsListenerOrigin{listen.is_wildcard() ? "127.0.0.1" : listen.host, listen.port};
     if (in.has("url"))
       in.complain("url", "is for reading a server's stream, and conflicts with listen; keep one", "listen");
   }
@@ -59,8 +60,7 @@ class NatsListenerFactory final : public StatefulSourceFactory, public RetriedIn
     return {};
   }
   Result<std::unique_ptr<Sender>> create_sender() const override { return make_nats_listener_sender(options_); }
-  std::optional<ListenAddress> listen_address() const override { return options_.server.listen; }
-  bool producers_retry() const override { return options_.producers_retry; }
+  std::string address() const override { return options_.server.listen.text(); }
 
  private:
   NatsListenerOptions options_;
@@ -68,8 +68,8 @@ class NatsListenerFactory final : public StatefulSourceFactory, public RetriedIn
 
 }  // namespace
 
-std::unique_ptr<SourceFactory> parse_nats_listener(ConfigTable& in, SourceTraits& traits) {
-  return std::make_unique<NatsListenerFactory>(in, traits);
+std::unique_ptr<SourceFactory> parse_nats_listener(ConfigTable& in, SourceConfig& source) {
+  return std::make_unique<NatsListenerFactory>(in, source);
 }
 
 }  // namespace holdfast
