@@ -2,31 +2,9 @@
 // forwarder/delivery/RULES.md).
 #pragma once
 
-#include <utility>
-
 #include "forwarder/outcome.h"
 
 namespace holdfast {
-
-// While it is active, this thread's calls of Target::deliver() come from a caller that retries each record separately.
-// Any other caller would lose a record that is returned, or send it behind the same failure each time.
-class RetryingCaller {
- public:
-  explicit RetryingCaller(bool retries) : previous_(std::exchange(current(), retries)) {}
-  ~RetryingCaller() { current() = previous_; }
-  RetryingCaller(const RetryingCaller&) = delete;
-  RetryingCaller& operator=(const RetryingCaller&) = delete;
-
-  static bool is_active() { return current(); }
-
- private:
-  static bool& current() {
-    thread_local bool retries = false;
-    return retries;
-  }
-
-  const bool previous_;
-};
 
 // `code` is that of the earlier record's failure. The retry is harmless, because it says nothing about this record.
 inline Outcome returned_behind(const char* code) {

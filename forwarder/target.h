@@ -73,6 +73,15 @@ using Grow = std::function<std::span<const Delivery>()>;
 // The record at this place has certainly not been stored by this attempt.
 using Unsent = std::function<void(std::size_t place)>;
 
+// What a target must know about the code that calls deliver().
+struct Caller {
+  // It retries each record separately, so a record may be returned unsent (D14). Any other caller would lose that
+  // record, or send it behind the same failure each time.
+  bool retries_each_record = false;
+  // As at a hub (C6). A slow response then means a slow server, and is no reason to send less at once.
+  bool has_fast_link = false;
+};
+
 class Target {
  public:
   virtual ~Target() = default;
@@ -94,6 +103,8 @@ class Target {
   void on_unsent(Unsent unsent) { unsent_ = std::move(unsent); }
   // Before the first call.
   virtual void set_device(const DeviceContext&) {}
+  // Likewise. A target that wraps another one passes it on.
+  void set_caller(Caller caller) { caller_ = caller; }
   // Likewise. Urgent records then no longer overtake others that wait in the target.
   void ignore_priorities() { urgent_first_ = false; }
   // Likewise, for keep_order. True if a call may then hold several records of a subject: the upstream gets them in
@@ -102,6 +113,7 @@ class Target {
   virtual RetentionCheck& retention() { return retention_; }
 
  protected:
+  Caller caller() const { return caller_; }
   bool urgent_first() const { return urgent_first_; }
   std::span<const Delivery> grown(std::span<const Delivery> window) const { return grow_ ? grow_() : window; }
   // For `count` records from `place` on, before their reports. The attempt then costs them nothing, and a duplicate at
@@ -113,6 +125,7 @@ class Target {
  private:
   Grow grow_;
   Unsent unsent_;
+  Caller caller_;
   bool urgent_first_ = true;
   RetentionCheck retention_;
 };

@@ -19,7 +19,9 @@ AnyConfig load_gateway_text(const ConfigText& /*text*/, const std::string& /*pat
   return {LoadedConfig::failed(1, "[gateway] " + missing_feature_text("gateway"))};
 }
 
-void read_gateway_paths(const ConfigText& /*text*/) {}
+std::vector<ConfiguredPath> read_gateway_paths(const ConfigText& /*text*/) {
+  return {};
+}
 
 std::optional<std::string> find_gateway_socket(const std::string& /*file*/) {
   return std::nullopt;

@@ -12,7 +12,6 @@
 #include "forwarder/delivery/fault_report.h"
 #include "forwarder/delivery/unexpected_duplicate.h"
 #include "forwarder/delivery/waiting_report.h"
-#include "forwarder/net/fast_link.h"
 #include "spool/fs/state_file.h"
 
 namespace holdfast {
@@ -72,6 +71,7 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
                  options_.is_report_due},
                 reporter_, clock.monotonic()),
       random_(seed) {
+  target_.set_caller({.retries_each_record = true, .has_fast_link = options_.window.least_in_flight > 0});
   target_.let_grow([this] { return grow(); });
   target_.on_unsent([this](std::size_t place) {
     const DueRecord& record = batch_.record_at(place);
@@ -407,8 +407,6 @@ Result<void> Forwarder::deliver() {
   publish();
   note_sent(0);
   const Nanoseconds began = clock_.monotonic();
-  const FastLinkScope fast_link(backlog_.window().least_in_flight > 0);
-  const RetryingCaller retries(true);
   const Result<void> result =
       target_.deliver(batch_.deliveries(), std::bind_front(&Forwarder::report, this));
   if (!result.ok()) note_target_error(result.error());

@@ -154,9 +154,8 @@ struct FileReading {
   std::string directory;
   bool keep_unset = false;
   std::vector<std::string> unset_variables = {};  // in the order of reading
+  std::vector<ConfiguredPath> paths = {};         // likewise
 };
-
-thread_local std::vector<ConfiguredPath>* collected_paths = nullptr;
 
 std::string quoted_list(const std::vector<std::string_view>& words) {
   return join_each(words, ", ", [](std::string_view word) { return '"' + std::string(word) + '"'; });
@@ -164,20 +163,12 @@ std::string quoted_list(const std::vector<std::string_view>& words) {
 
 }  // namespace
 
-ConfiguredPaths::ConfiguredPaths() : outer_(collected_paths) {
-  collected_paths = &paths_;
-}
-
-ConfiguredPaths::~ConfiguredPaths() {
-  if (outer_ != nullptr) outer_->insert(outer_->end(), paths_.begin(), paths_.end());
-  collected_paths = outer_;
-}
-
 struct ConfigTable::Inside {
   const toml::table& table;
   KeyLines lines;
   FileReading& file;
   const std::size_t earlier_unset_variables = file.unset_variables.size();
+  const std::size_t earlier_paths = file.paths.size();
   std::set<std::string> known = {};
   // Keys that have an unset variable: the error to report in place of any other, or nothing once it was reported.
   std::map<std::string, std::string, std::less<>> unset = {};
@@ -245,8 +236,7 @@ struct ConfigTable::Inside {
   // Applies the rule to the value in its most forgiving form.
   const char* judge(std::string_view key, std::string& value, TextRule rule) const {
     if (rule == path_rule) value = resolve_path(value, file.directory);
-    if (collected_paths != nullptr && path_rule(value) == nullptr)
-      collected_paths->push_back({path(key), lines.of(key), value, rule == path_rule});
+    if (path_rule(value) == nullptr) file.paths.push_back({path(key), lines.of(key), value, rule == path_rule});
     const char* wanted = rule(value);
     if (wanted == nullptr || rule(trim_blanks(value)) != nullptr) return wanted;
     value = std::string(trim_blanks(value));
@@ -379,6 +369,10 @@ std::string ConfigTable::written(std::string_view key, std::string_view name) {
 
 void ConfigTable::keep_unset_variables() {
   inside_->file.keep_unset = true;
+}
+
+std::span<const ConfiguredPath> ConfigTable::paths() const {
+  return std::span(inside_->file.paths).subspan(inside_->earlier_paths);
 }
 
 std::string ConfigTable::unset_variable() const {

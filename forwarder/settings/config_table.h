@@ -12,12 +12,14 @@
 #include <initializer_list>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "forwarder/settings/config_finding.h"
+#include "forwarder/settings/config_paths.h"
 #include "forwarder/settings/rules.h"
 #include "spool/base/clock.h"
 #include "spool/record/field_path.h"
@@ -59,6 +61,8 @@ class ConfigTable {
   void keep_unset_variables();
   // The name of the first unset variable that has been read in this table or below it; empty if there is none.
   std::string unset_variable() const;
+  // The paths that have been read in this table or below it. Valid until the next key is read.
+  std::span<const ConfiguredPath> paths() const;
 
   // Blanks around the value are removed if the rule would refuse them. With path_rule, the path is made absolute.
   // Returns whether the key holds a string.

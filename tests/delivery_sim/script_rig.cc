@@ -67,7 +67,7 @@ Result<void> ScriptRig::deliver(std::span<const Delivery> window, const Report& 
   Call& call = calls.emplace_back(Call{now_});
   std::vector<Nanoseconds> sent_at;
   Nanoseconds link_free_at = now_;
-  LastRecordGate last_records;
+  LastRecordGate last_records(caller());
   for (std::size_t place = 0; place < window.size(); ++place) {
     call.records = window.size();
     for (std::size_t added = sent_at.size(); scenario_.targets.front().parallel && added < window.size(); ++added)

@@ -339,7 +339,7 @@ Result<void> SimulatedTarget::abandon(const Report& report) {
 }
 
 Result<void> SimulatedTarget::deliver(std::span<const Delivery> window, const Report& report) {
-  last_records_ = {};
+  last_records_ = LastRecordGate(caller());
   kept_back_ = 0;
   return exchange(window, [&](std::size_t place, const Outcome& outcome) {
     last_records_.remove(place, outcome);

@@ -54,6 +54,7 @@ RelayTarget::RelayTarget(const TargetConfig& config, std::unique_ptr<Target> tar
       window_(config.window, config.window_bytes, std::bind_front(&RelayTarget::observe, this), lane_pauses_) {
   if (!required_) missed_->add(name_, 0);
   if (!config.traits().gets_query_credentials) window_.withhold_query_credentials();
+  target_->set_caller({.retries_each_record = pauses_lanes_});  // only a device does, and only for a required target
   target_->let_grow([this] {
     take_offers();
     return window_.grow(Progress::now());
@@ -363,7 +364,6 @@ void RelayTarget::deliver_window() {
   hold_.reset();
   const std::span<const Delivery> window = window_.grow(Progress::now());
   if (window.empty()) return;
-  const RetryingCaller retries(pauses_lanes_);  // only a device does, and only for a required target
   const Result<void> result = target_->deliver(window, [this](std::size_t place, Outcome outcome) {
     heard_at_.store(Progress::now(), std::memory_order_relaxed);
     window_.report(place, std::move(outcome));

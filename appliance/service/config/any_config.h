@@ -54,7 +54,7 @@ std::string missing_feature_text(std::string_view feature);
 
 // These two are defined by the gateway feature, or else in appliance/cli/absent_features.cc.
 AnyConfig load_gateway_text(const ConfigText& text, const std::string& path);
-// Only for a ConfiguredPaths to see its keys.
-void read_gateway_paths(const ConfigText& text);
+// Claims no writer's name.
+std::vector<ConfiguredPath> read_gateway_paths(const ConfigText& text);
 
 }  // namespace holdfast

@@ -76,6 +76,7 @@ struct Config {
   bool ignores_query = false;    // of [gateway]: no record is held for its query
   bool holds_posts = false;      // of [gateway]: a relay's POST waits for an HTTP target that relays
   Nanoseconds requeue_every{0};  // of [spool]; zero: never
+  std::vector<ConfiguredPath> paths{};           // all that the file names
   std::shared_ptr<const NotifyConfig> notify{};  // null without [notify]
   std::vector<Expectation> expectations{};
 };

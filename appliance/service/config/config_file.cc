@@ -180,7 +180,6 @@ LoadedConfig parse_device_config(std::string_view text, const std::string& direc
   if (text.size() > kMaxConfigBytes) return LoadedConfig::failed(1, kConfigTooLarge);
   LoadedConfig loaded;
   Findings findings;
-  ConfiguredPaths paths;
   std::optional<int> gateway_line;
   const auto read = [&](ConfigTable& top) {
     if (top.lines().keys.contains("gateway")) gateway_line = top.lines().of("gateway");
@@ -189,6 +188,7 @@ LoadedConfig parse_device_config(std::string_view text, const std::string& direc
     if (!file.empty() && findings.errors().empty())
       assign_source_ids(loaded.config.appliance.state_dir, loaded.config.sources);
     read_delivery_tables(top, loaded.config);
+    loaded.config.paths.assign(top.paths().begin(), top.paths().end());
   };
   if (const auto fault = ConfigTable::parse(text, findings, read, directory))
     return LoadedConfig::failed(fault->line, fault->text);
@@ -197,7 +197,7 @@ LoadedConfig parse_device_config(std::string_view text, const std::string& direc
                                 "[gateway] makes this a gateway's configuration, but this command needs a device's; "
                                 "start a gateway with `holdfast gateway --config FILE`");
   check_rules(loaded.config, findings);
-  check_drop_directories(loaded.config, {directory, file, paths.all()}, findings);
+  check_drop_directories(loaded.config, {directory, file, loaded.config.paths}, findings);
   loaded.set_findings(findings);
   return loaded;
 }
@@ -294,9 +294,8 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
   const TargetContext context{config.appliance.site, target.name, sources,
                               target_state_file(config.appliance.state_dir, target.name)};
   read_type_keys(in, named != nullptr, [&](ConfigTable& keys) {
-    ConfiguredPaths paths;
     target.factory = type.parse(keys, context);
-    target.login_files = login_files_among(paths.all());
+    target.login_files = login_files_among(keys.paths());
   });
   if (!in.has("window")) target.window = target.traits().defaults.window;
   // An alarm must not wait behind a paced backlog.
@@ -369,6 +368,10 @@ LoadedConfig parse_config(std::string_view text, const std::string& directory) {
   LoadedConfig loaded = parse_device_config(text, directory, "");
   check_drop_links(loaded);
   return loaded;
+}
+
+Config read_device_keys(const ConfigText& file) {
+  return parse_device_config(file.text, file.directory, "").config;
 }
 
 LoadedConfig load_config(const std::string& path) {

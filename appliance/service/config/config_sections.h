@@ -19,6 +19,8 @@ struct ConfigText {
 Result<ConfigText> read_config_text(const std::string& path);
 // As load_config(), for the text of that file.
 LoadedConfig load_device_text(const ConfigText& file, const std::string& path);
+// Reads no other file. The result may have errors.
+Config read_device_keys(const ConfigText& file);
 
 const char* site_rule(std::string_view value);
 void read_logging(ConfigTable& in, ApplianceConfig& appliance);

@@ -267,6 +267,7 @@ LoadedGatewayConfig parse_gateway_config(std::string_view text, const std::strin
     const auto& keys = top.lines().keys;
     is_of_device = !keys.contains("gateway") && (keys.contains("spool") || keys.contains("source"));
     read_gateway_file(top, loaded.config, claim, findings);
+    loaded.config.paths.assign(top.paths().begin(), top.paths().end());
   };
   if (const auto fault = ConfigTable::parse(text, findings, read, directory))
     return LoadedGatewayConfig::failed(fault->line, fault->text);
@@ -299,8 +300,8 @@ AnyConfig load_gateway_text(const ConfigText& text, const std::string& path) {
           config.listener ? std::optional(config.listener->address) : std::nullopt, config.lines};
 }
 
-void read_gateway_paths(const ConfigText& text) {
-  (void)parse_gateway_config(text.text, text.directory, {});
+std::vector<ConfiguredPath> read_gateway_paths(const ConfigText& text) {
+  return parse_gateway_config(text.text, text.directory, {}).config.paths;
 }
 
 std::string custody_directory(const GatewayConfig& config) {

@@ -6,9 +6,7 @@
 #include <iterator>
 #include <map>
 
-#include "appliance/base/notify_config.h"
 #include "appliance/intake/drop_directory.h"
-#include "appliance/intake/sources/registry.h"
 #include "appliance/service/config/any_config.h"
 #include "appliance/service/config/config_sections.h"
 #include "appliance/service/config/installation.h"
@@ -100,25 +98,6 @@ const char* better_place_for(PathUse use) {
   return "remove the key to use the default";
 }
 
-// The loader's own ConfiguredPaths is not visible from outside, so the keys are read once more.
-void read_device_paths(ConfigTable& top, std::map<int, DropDirectory>& drops_by_line) {
-  Config config;
-  top.section("appliance", false, [&](ConfigTable& in) { read_installation(in, config.appliance, site_rule); });
-  top.section("spool", false, [&](ConfigTable& in) { in.text("key_file", config.key.file, path_rule); });
-  top.section("control", false, [&](ConfigTable& in) { read_control(in, config.control); });
-  std::vector<std::string_view> types;
-  std::ranges::transform(source_types(), std::back_inserter(types), &SourceType::name);
-  top.each("source", [&](ConfigTable& in) {
-    SourceConfig source;
-    source.lines = in.lines();
-    if (const auto type = in.required_choice("type", types)) (void)source_types()[*type].parse(in, source);
-    if (const auto* drop = std::any_cast<DropDirectory>(&source.origin))
-      drops_by_line[in.lines().of("directory")] = *drop;
-  });
-  top.each("target", [&](ConfigTable& in) { (void)read_target(in, config); });
-  (void)read_notify(top);
-}
-
 bool seems_meant_for_a_unit(const std::string& config_file) {
   const auto file = read_config_text(config_file);
   if (!file || file->text.size() > kMaxConfigBytes) return false;
@@ -144,20 +123,16 @@ PathUse use_of_path(const ConfiguredPath& path) {
 std::vector<ConfiguredPath> configured_paths(const std::string& config_file) {
   const auto file = read_config_text(config_file);
   if (!file || file->text.size() > kMaxConfigBytes) return {};
-  ConfiguredPaths collected;
-  std::map<int, DropDirectory> drops_by_line;
-  if (ConfigFile(config_file).is_gateway()) {
-    read_gateway_paths(*file);
-  } else {
-    Findings ignored;
-    const auto read = [&](ConfigTable& top) { read_device_paths(top, drops_by_line); };
-    (void)ConfigTable::parse(file->text, ignored, read, file->directory);
-  }
-  std::vector<ConfiguredPath> paths = collected.all();
+  const bool is_gateway = ConfigFile(config_file).is_gateway();
+  const Config device = is_gateway ? Config() : read_device_keys(*file);
+  std::vector<ConfiguredPath> paths = is_gateway ? read_gateway_paths(*file) : device.paths;
   std::erase_if(paths, [](const ConfiguredPath& path) { return !path.certain; });
-  for (ConfiguredPath& path : paths) {
-    path.exclude = drops_by_line[path.line].exclude;
-    path.only_reads = drops_by_line[path.line].only_reads;
+  for (const SourceConfig& source : device.sources) {
+    const auto* drop = std::any_cast<DropDirectory>(&source.origin);
+    const auto path = std::ranges::find(paths, source.lines.of("directory"), &ConfiguredPath::line);
+    if (drop == nullptr || path == paths.end()) continue;
+    path->exclude = drop->exclude;
+    path->only_reads = drop->only_reads;
   }
   return paths;
 }

@@ -247,6 +247,7 @@ void BatchTarget::set_device(const DeviceContext& device) {
 }
 
 Result<void> BatchTarget::deliver(std::span<const Delivery> window, const Report& report) {
+  store_->set_caller(caller());
   return Call(*this, window, report).run();
 }
 

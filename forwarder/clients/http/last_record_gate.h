@@ -23,6 +23,8 @@ class LastRecordGate {
   // An earlier request that hangs must not hold an alarm for longer (D2).
   static constexpr Nanoseconds kLongestUrgentWait = std::chrono::seconds(3);
 
+  explicit LastRecordGate(Caller caller = {}) : may_return_(caller.retries_each_record) {}
+
   // Call it in the order of the places. Those that are left out neither wait nor are waited for.
   void add(std::size_t place, const DueRecord& record, Nanoseconds now) {
     if (!may_be_state(record.envelope)) return;
@@ -56,7 +58,7 @@ class LastRecordGate {
     const bool is_refusal = outcome.kind == OutcomeKind::retry && !outcome.partly_delivered &&
                             outcome.state != std::string_view("no_answer");
     if (is_refusal && subject != nullptr && place < subject->last && subject->failure == nullptr &&
-        subject->waits_until == Nanoseconds::max() && RetryingCaller::is_active()) {
+        subject->waits_until == Nanoseconds::max() && may_return_) {
       subject->failure = outcome.state;
       has_new_failure_ = true;
     }
@@ -91,6 +93,7 @@ class LastRecordGate {
     const char* failure = nullptr;  // the code of a record that was before it
   };
 
+  bool may_return_;
   std::unordered_map<std::size_t, Subject> subjects_;  // by a hash
   std::vector<Subject*> by_place_;
   std::size_t request_ = 0;

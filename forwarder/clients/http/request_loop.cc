@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "forwarder/clients/http/http_outcome.h"
-#include "forwarder/net/fast_link.h"
 
 namespace holdfast {
 namespace {
@@ -49,7 +48,7 @@ bool RequestLoop::is_answer(const HttpResponse& response) const {
 }
 
 std::optional<HttpRequest> RequestLoop::next(HttpCapacity capacity) {
-  if (FastLinkScope::is_active()) {
+  if (owner_.caller().has_fast_link) {
     capacity.advised = capacity.most;
     capacity.link_is_full = false;
   }

@@ -178,7 +178,7 @@ class RequestLoop {
   const Report& report_;
 
   SendQueue waiting_;
-  LastRecordGate last_records_;
+  LastRecordGate last_records_{owner_.caller()};
   bool keeps_last_back_ = false;           // in the latest search for a request
   std::map<std::size_t, Places> resumed_;  // by first place
   std::map<std::size_t, Request> open_;    // by first place, which is the request's tag

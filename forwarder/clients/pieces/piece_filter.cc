@@ -94,6 +94,7 @@ std::string file_id_of(const Delivery& piece) {
 }
 
 Result<void> PieceFilter::deliver(std::span<const Delivery> window, const Report& report) {
+  target_->set_caller(caller());
   if (!urgent_first()) target_->ignore_priorities();
   window_ = window;
   report_ = &report;

@@ -639,7 +639,7 @@ class GatewayTarget::Exchange {
   GatewayTarget& target_;
   GatewayLink& link_;
   BundlePlanner& planner_;
-  LastRecordGate last_records_;
+  LastRecordGate last_records_{target_.caller()};
   BundlePlanner::Plan kept_back_;
   PartChoice& choice_;
   ReportSchedule& schedule_;

@@ -10,7 +10,6 @@
 #include "forwarder/clients/http/server_date.h"
 #include "forwarder/code.h"
 #include "forwarder/encoding/exclusive_key.h"
-#include "forwarder/net/fast_link.h"
 #include "forwarder/refill.h"
 #include "forwarder/targets/s3/s3_error.h"
 #include "spool/base/ascii.h"
@@ -176,7 +175,7 @@ void S3Target::Round::batch_look_ended(std::size_t place, const Going& going, co
 void S3Target::Round::limit_capacity(HttpCapacity& capacity) const {
   if (of_.condition_ == Condition::unproven && options_.on_existing != OnExisting::replace) capacity.advised = 1;
   // Pieces go one after the other, or a cut would waste several. The next starts while the last awaits its response.
-  if (has_sent_piece_ && !FastLinkScope::is_active()) {
+  if (has_sent_piece_ && !of_.caller().has_fast_link) {
     capacity.advised = std::max<std::size_t>(capacity.advised, of_.condition_ == Condition::unproven ? 2 : 0);
     capacity.link_is_full = capacity.link_is_full || of_.client_.unsent_bytes() >= kLargeRecordBytes;
   }
