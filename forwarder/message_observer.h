@@ -15,7 +15,8 @@ struct MessageFailure {
   RecordId id;
   Sequence sequence = 0;
   TargetNumber target{};
-  std::string_view code, response;  // as in Outcome
+  std::string_view code;
+  int http_status = 0;  // zero if there was none
   bool is_final = false;
 };
 

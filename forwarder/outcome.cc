@@ -4,11 +4,16 @@
 
 namespace holdfast {
 
-Outcome with_response(Outcome outcome, std::string response, std::string_view joint) {
+std::string TargetResponse::text() const {
+  if (http_status == 0) return error;
+  return "HTTP " + std::to_string(http_status) + (error.empty() ? "" : " ") + error;
+}
+
+Outcome with_response(Outcome outcome, TargetResponse response, std::string_view joint) {
   const bool by_code = outcome.detail.empty();
   const std::string_view text = *outcome.state == '\0' ? "" : explanation(outcome);
-  outcome.detail = text.empty() ? response : std::string(response).append(joint).append(text);
-  outcome.response = by_code ? std::move(response) : std::string();
+  outcome.detail = text.empty() ? response.text() : response.text().append(joint).append(text);
+  outcome.response = by_code ? std::move(response) : TargetResponse();
   return outcome;
 }
 

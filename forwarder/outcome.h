@@ -25,11 +25,23 @@ enum class OutcomeKind : std::uint8_t {
                 // accepts others
 };
 
+// A server's status or error number, in holdfast's own wording.
+struct TargetResponse {
+  int http_status = 0;  // zero for another protocol
+  std::string error{};  // such as "SlowDown" beside a status, or "SQLSTATE 23505"
+
+  bool empty() const { return http_status == 0 && error.empty(); }
+  // Whether it is that status, and no error code gives it a narrower meaning.
+  bool is_http(int status) const { return http_status == status && error.empty(); }
+  std::string text() const;  // such as "HTTP 503 SlowDown"
+  bool operator==(const TargetResponse&) const = default;
+};
+
 // Why one of a gateway's targets lacks a record.
 struct HubFault {
   std::string target;
   const char* code = "";
-  std::string response{};
+  TargetResponse response{};
 
   bool operator==(const HubFault& other) const {
     return target == other.target && std::string_view(code) == other.code && response == other.response;
@@ -54,7 +66,7 @@ struct Outcome {
   bool relayed = false;                        // a receipt reports it for one of the gateway's targets
   bool partly_delivered = false;               // other required targets of the gateway have the record
   std::vector<HubFault> hub_faults = {};       // sorted by target
-  std::string response = {};                   // such as "HTTP 503", if the detail adds only that to the code's text
+  TargetResponse response = {};                // if the detail adds only that to the code's text
 
   // Accepted by a hub's spool. The mark is only for a device that can read it.
   std::optional<HubMark> mark = {};
@@ -86,11 +98,11 @@ inline Outcome rejected(Reason reason, std::string words = {}) {
 }
 inline Outcome with_detail(Outcome outcome, std::string detail) {
   outcome.detail = std::move(detail);
-  outcome.response.clear();
+  outcome.response = {};
   return outcome;
 }
 // Puts the server's status or error number before the explanation.
-Outcome with_response(Outcome outcome, std::string response, std::string_view joint = ", ");
+Outcome with_response(Outcome outcome, TargetResponse response, std::string_view joint = ", ");
 // For a gateway: names the target whose retry or hold it is, and adds those of another outcome of the same record.
 Outcome at_hub_target(Outcome outcome, const std::string& target, FailureScope scope = FailureScope::unknown);
 void add_hub_faults(Outcome& outcome, const Outcome& other);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "crypto/text.h"
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/health_report.h"
 #include "forwarder/hub_mark_codec.h"
@@ -41,7 +42,7 @@ std::string detail_on_wire(const Outcome& outcome) {
   std::string names, faults;
   for (const HubFault& fault : outcome.hub_faults) {
     std::string entry = fault.target + ' ' + fault.code;
-    if (!fault.response.empty()) entry += ' ' + fault.response.substr(0, kLongestResponse);
+    if (!fault.response.empty()) entry += ' ' + fault.response.text().substr(0, kLongestResponse);
     std::ranges::replace(entry, ';', ',');
     if (faults.size() + entry.size() > kLongestOutcomeText / 2) break;
     names.append(names.empty() ? "" : ", ").append(fault.target);
@@ -58,6 +59,14 @@ std::string detail_on_wire(const Outcome& outcome) {
          faults + ']';
 }
 
+// The inverse of TargetResponse::text().
+TargetResponse read_response(std::string_view wire) {
+  std::string_view rest = wire;
+  const bool is_http = take_until(rest, " ") == "HTTP";
+  const auto status = parse_decimal<std::uint16_t>(take_until(rest, " "));
+  return is_http && status ? TargetResponse{*status, std::string(rest)} : TargetResponse{.error = std::string(wire)};
+}
+
 void read_detail(std::string_view wire, Outcome& outcome) {
   outcome.relayed = !is_gateways_own(outcome.state);
   if (const std::size_t at = wire.rfind(kFaultsMark); at != std::string_view::npos && wire.ends_with(']')) {
@@ -66,7 +75,7 @@ void read_detail(std::string_view wire, Outcome& outcome) {
     while (!faults.empty() && outcome.hub_faults.size() < kMostHubFaults) {
       std::string_view entry = take_until(faults, "; ");
       const std::string_view target = take_until(entry, " "), code = take_until(entry, " ");
-      outcome.hub_faults.push_back({std::string(target), known_code(code), std::string(entry)});
+      outcome.hub_faults.push_back({std::string(target), known_code(code), read_response(entry)});
     }
   }
   outcome.partly_delivered = wire.starts_with(kPartlyMark);

@@ -13,18 +13,18 @@ constexpr Nanoseconds kAnswerPatience = std::chrono::seconds(40);
 constexpr Nanoseconds kAnswerMemory = std::chrono::hours(1);
 
 // 408, 429 and 502 to 504 say that the server is busy or down, whichever request it gets.
-bool is_about_request(std::string_view code, std::string_view response) {
+bool is_about_request(std::string_view code, const TargetResponse& response) {
   constexpr auto kCodes =
       std::to_array<std::string_view>({"credentials_refused", "forbidden", "no_endpoint", "redirected", "too_early",
                                        "unexpected_answer", "unknown_status", "subject_forbidden", "gateway_no_route"});
-  if (code == "in_progress") return response == "HTTP 409";
-  if (code == "server_error") return response == "HTTP 500" || response == "HTTP 501";
+  if (code == "in_progress") return response.is_http(409);
+  if (code == "server_error") return response.is_http(500) || response.is_http(501);
   return std::ranges::count(kCodes, code) > 0;
 }
 
 // For `quarantine list`. A receipt has the status, but not the response's body.
 std::string answer_text(const Outcome& outcome) {
-  std::string text = outcome.hub_faults.empty() ? outcome.response : outcome.hub_faults.front().response;
+  std::string text = (outcome.hub_faults.empty() ? outcome.response : outcome.hub_faults.front().response).text();
   if (text.empty()) text = refuses_credentials(outcome) ? "HTTP 401" : outcome.state;
   return outcome.words.empty() ? text : text + ": " + outcome.words;
 }

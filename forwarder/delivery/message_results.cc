@@ -10,7 +10,8 @@ bool MessageResults::note_outcome(const DueRecord& record, const Outcome& outcom
   if (observer_ != nullptr && !is_accepted(outcome)) {
     const Reason reason = outcome.reason == Reason::none ? Reason::rejected : outcome.reason;
     observer_->note_failure({record.key, record.id(), record.sequence, target_,
-                             is_rejected ? reason_text(reason) : outcome.state, outcome.response, is_rejected});
+                             is_rejected ? reason_text(reason) : outcome.state, outcome.response.http_status,
+                             is_rejected});
   }
   if (is_accepted(outcome) || is_rejected) {
     unsynced_.push_back(record.id());
@@ -27,7 +28,7 @@ bool MessageResults::note_outcome(const DueRecord& record, const Outcome& outcom
 void MessageResults::note_outage(const char* code) {
   const auto& current = backlog_.messages().current();
   if (current && observer_ != nullptr)
-    observer_->note_failure({current->key, current->id, current->mark.sequence, target_, code, ""});
+    observer_->note_failure({current->key, current->id, current->mark.sequence, target_, code});
 }
 
 // A full disk must not keep the next command back.
@@ -47,8 +48,8 @@ Result<bool> MessageResults::give_up_if_due(Nanoseconds now) {
   if (const Outcome* failure = backlog_.messages().final_failure(now)) {
     settlement.words = failure->words.empty() ? explanation(*failure) : failure->words;
     if (observer_ != nullptr)
-      observer_->note_failure(
-          {current->key, current->id, settlement.sequence, target_, failure->state, failure->response, true});
+      observer_->note_failure({current->key, current->id, settlement.sequence, target_, failure->state,
+                               failure->response.http_status, true});
   } else if (observer_ == nullptr || !observer_->has_failed(current->id, settlement.sequence, target_)) {
     return false;
   }

@@ -11,8 +11,8 @@
 namespace holdfast::sim {
 namespace {
 
-Outcome server_error(const char* response) {
-  return with_response(retry("server_error"), response);
+Outcome server_error(int status) {
+  return with_response(retry("server_error"), {status});
 }
 
 class Drains {
@@ -32,7 +32,7 @@ class Drains {
     const auto failure = pick<std::optional<Outcome>>(
         {std::nullopt, hold_target("unreachable"), retry("server_error"), retry("throttled", 3s), retry("no_answer")});
     ScriptRig rig(scenario_, journal_, {.records = pick({16U, 1024U})});
-    const std::optional<Outcome> response = gets_500 ? server_error("HTTP 500") : failure;
+    const std::optional<Outcome> response = gets_500 ? server_error(500) : failure;
     // The outage ends between two calls, and not between a failure and the test that follows it at once.
     bool is_over = false;
     rig.respond = [&](const Record&, Nanoseconds) { return is_over ? accepted() : response; };
@@ -55,7 +55,7 @@ class Drains {
       for (const Record& record : scenario_.records)
         failures[record.sequence] = random_() % 7 == 0 ? pick({1, 1, 1, 2}) : 0;
     }
-    const Outcome failure = server_error(pick({"HTTP 500", "HTTP 503"}));
+    const Outcome failure = server_error(pick({500, 503}));
     ScriptRig rig(scenario_, journal_, {});
     rig.respond = [&](const Record& record, Nanoseconds) {
       return failures[record.sequence]-- > 0 ? failure : accepted();
@@ -87,7 +87,7 @@ class Drains {
     scenario_.targets.front().parallel = true;
     const std::size_t bad = pick({9U, 9U, 9U, 30U});
     const bool is_alarm = pick({false, true}), has_others = pick({false, true});
-    auto failure = pick<std::optional<Outcome>>({hold_target("unreachable"), server_error("HTTP 503")});
+    auto failure = pick<std::optional<Outcome>>({hold_target("unreachable"), server_error(503)});
     const Nanoseconds every = pick({0ms, 20ms}), ends = pick({1min, 10min});
     add(bad, 0s, every, 1);
     add(has_others ? 5 : 0, 30s, 1s, 1);
@@ -102,7 +102,7 @@ class Drains {
     rig.respond = [&](const Record& record, Nanoseconds at) -> std::optional<Outcome> {
       if (at < ends) return failure;
       noticed_at = std::min(noticed_at, at);
-      return record.sequence <= bad ? server_error("HTTP 500") : accepted();
+      return record.sequence <= bad ? server_error(500) : accepted();
     };
     rig.run_until(ends + 10min);
     for (const Record& record : std::span(scenario_.records).subspan(bad)) {
@@ -120,7 +120,7 @@ class Drains {
     const bool searches = pick({false, true});
     add(3000, 0s, 200ms, pick({1U, 3U}));
     ScriptRig rig(scenario_, journal_, {});
-    rig.respond = [&](const Record&, Nanoseconds) { return server_error(searches ? "HTTP 500" : "HTTP 503"); };
+    rig.respond = [&](const Record&, Nanoseconds) { return server_error(searches ? 500 : 503); };
     rig.run_until(20min);
     rig.expect(rig.attempts <= (searches ? 200U : 100U), Rule::d3, "{} attempts in an outage", rig.attempts);
   }

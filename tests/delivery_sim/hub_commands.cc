@@ -137,11 +137,11 @@ class CommandedDevice final : private Target, private Clock, private Downlink {
 
   bool is_in_outage() const { return now_ >= outage_from_ && now_ < outage_until_; }
   Outcome respond(Item& item) {
-    const auto status = [](const char* text) { return with_response(retry("server_error"), text); };
+    const auto status = [](int number) { return with_response(retry("server_error"), {number}); };
     if (is_in_outage() && outage_ == Outage::throttled) return retry("throttled", 5s);
-    if (is_in_outage()) return status(outage_ == Outage::busy ? "HTTP 503" : "HTTP 502");
+    if (is_in_outage()) return status(outage_ == Outage::busy ? 503 : 502);
     const bool is_first = item.attempts++ == 0;
-    if (item.kind == Kind::always_fails || (item.kind == Kind::fails_once && is_first)) return status("HTTP 500");
+    if (item.kind == Kind::always_fails || (item.kind == Kind::fails_once && is_first)) return status(500);
     if (item.kind == Kind::rejected_once && is_first) return rejected(Reason::rejected);
     if (item.kind != Kind::not_found && item.kind != Kind::unanswered) return accepted();
     has_unclear_failure_ = true;

@@ -14,7 +14,7 @@ Outcome http_answer(int status) {
       {400, rejected(Reason::rejected)}, {401, retry("credentials_refused")}, {403, hold_lane("forbidden")},
       {404, hold_lane("no_endpoint")},   {409, retry("in_progress")},         {412, hold_lane("unknown_status")},
       {429, retry("throttled")},         {500, retry("server_error")},        {503, retry("server_error")}};
-  return with_response(outcomes.at(status), fmt::format("HTTP {}", status));
+  return with_response(outcomes.at(status), {status});
 }
 
 class RelayScript {
@@ -171,7 +171,7 @@ class RelayScript {
     Outcome outcome = http_answer(status);
     if (!is_behind_gateway_ || outcome.kind == OutcomeKind::rejected) return outcome;
     outcome = at_hub_target(std::move(outcome), "api");
-    outcome.response.clear();
+    outcome.response = {};
     outcome.relayed = true;
     return outcome;
   }

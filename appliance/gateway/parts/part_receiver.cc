@@ -23,7 +23,7 @@ void add_holding(const PartCache::Holding& holding, PartAnswer& answer) {
 }
 
 Outcome hold_for_cache(const Error& error) {
-  return with_response(hold_lane(error.code), std::string(detail_of(error)), ": ");
+  return with_response(hold_lane(error.code), {.error = std::string(detail_of(error))}, ": ");
 }
 
 }  // namespace

@@ -191,8 +191,9 @@ void PartService::note_outcome(const AuthenticPart& part, std::optional<Outcome>
   const std::lock_guard lock(shared_->mutex);
   if (!outcome && shared_->alert && shared_->alert_about == transfer_of(part)) shared_->alert.reset();
   if (!outcome || scope_of(*outcome) != FailureScope::size) return;
-  shared_->alert = Alert{AlertCode::of_target(outcome->state), "", "large records are held: " + outcome->response,
-                         "check parts_dir, its disk and its limits"};
+  shared_->alert =
+      Alert{AlertCode::of_target(outcome->state), "", "large records are held: " + outcome->response.text(),
+            "check parts_dir, its disk and its limits"};
   shared_->alert_at = Progress::now();
   shared_->alert_about = transfer_of(part);
 }

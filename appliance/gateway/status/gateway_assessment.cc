@@ -35,7 +35,7 @@ void add_spool_advice(const RelayTargetStatus& target, std::vector<Alert>& alert
 void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alerts) {
   const auto add = [&](const char* name, const HoldCause& hold, const char* effect) {
     const Code& code = code_named(name);
-    std::string cause = code.cause + (hold.response.empty() ? "" : " (" + hold.response + ')');
+    std::string cause = code.cause + (hold.response.empty() ? "" : " (" + hold.response.text() + ')');
     const char* remedy = *code.remedy != '\0' ? code.remedy : "if this lasts, check the target and the network";
     if (hold.response.empty() && !hold.detail.empty()) {
       cause = hold.detail;

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "crypto/key_pair.h"
+#include "forwarder/outcome.h"
 #include "forwarder/retention.h"
 #include "spool/base/clock.h"
 
@@ -15,7 +16,8 @@ namespace holdfast {
 
 struct HoldCause {
   const char* code = "";
-  std::string detail{}, response{};  // as in Outcome
+  std::string detail{};  // as in Outcome, like the next
+  TargetResponse response{};
 };
 
 struct ProgressReport {

@@ -56,7 +56,8 @@ void Rejections::note(TargetNumber target, const DueRecord& record, const Outcom
   LastRejection rejection{target, record.sequence, record.id().short_hex(), rejection_error(outcome),
                           outcome.words.substr(0, kMostRejectionTextBytes)};
   if (outcome.kind != OutcomeKind::rejected) {
-    rejection.error = outcome.response.empty() ? std::string(outcome.state) : outcome.response + ", " + outcome.state;
+    rejection.error =
+        outcome.response.empty() ? std::string(outcome.state) : outcome.response.text() + ", " + outcome.state;
     return note_refusal(std::move(rejection));
   }
   const std::lock_guard lock(mutex_);

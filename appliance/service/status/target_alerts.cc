@@ -35,7 +35,7 @@ bool has_own_remedy(const WaitCause& cause) {
 
 std::string cause_text(const WaitCause& cause) {
   const std::string_view text = has_own_remedy(cause) ? cause.detail.c_str() : code_named(cause.code).cause;
-  return fmt::format("{}{}{} ({})", cause.response, cause.response.empty() ? "" : ", ",
+  return fmt::format("{}{}{} ({})", cause.response.text(), cause.response.empty() ? "" : ", ",
                      text.empty() ? "unrecognised failure" : text, cause.code);
 }
 

@@ -34,16 +34,14 @@ Outcome outcome_of_status(int status, const std::vector<StatusRule>& overrides, 
 Outcome with_http_status(Outcome outcome, int status, std::string_view error_code) {
   const bool is_rejection = outcome.kind == OutcomeKind::rejected;
   if ((*outcome.state == '\0' && !is_rejection) || status == 0) return outcome;
-  std::string detail = "HTTP " + std::to_string(status);
-  if (!error_code.empty()) detail.append(" ").append(error_code);
-  return with_response(std::move(outcome), std::move(detail));
+  return with_response(std::move(outcome), {status, std::string(error_code)});
 }
 
 Outcome with_http_status(Outcome outcome, const HttpResponse& response, std::string_view error_code) {
   outcome = with_http_status(std::move(outcome), response.status, error_code);
   if (response.status == 400 && response.over_tls && error_code.empty() && !is_accepted(outcome)) {
     outcome.detail += "; if the server requires a client certificate, check tls_cert";
-    outcome.response.clear();
+    outcome.response = {};
   }
   return outcome;
 }

@@ -15,14 +15,15 @@ enum class MessageFault : std::uint8_t { of_target, unclear, of_message };
 
 MessageFault message_fault_of(const Outcome& outcome) {
   using enum MessageFault;
-  const std::string_view code = outcome.state, response = outcome.response;
+  const std::string_view code = outcome.state;
+  const TargetResponse& response = outcome.response;
   if (outcome.retry_after) return of_target;
   // The URL may contain the subject, and the message may be what ends the connection.
   if (code == "no_endpoint" || code == "no_answer" || code == "response_cut") return unclear;
   if (outcome.kind == OutcomeKind::hold_target || code.empty()) return of_target;
   if (code == "server_error") {
-    if (response == "HTTP 502" || response == "HTTP 503") return of_target;
-    return response == "HTTP 500" || response == "HTTP 501" ? of_message : unclear;
+    if (response.is_http(502) || response.is_http(503)) return of_target;
+    return response.is_http(500) || response.is_http(501) ? of_message : unclear;
   }
   if (code == "unexpected_answer" || code == "response_too_large") return of_message;
   return is_outage(code) || code == "disk_full" || code == "no_resources" ? of_target : unclear;

@@ -8,7 +8,7 @@
 namespace holdfast {
 
 inline bool is_internal_error(const WaitCauses& causes) {
-  return std::ranges::all_of(causes, [](const WaitCause& cause) { return cause.response == "HTTP 500"; });
+  return std::ranges::all_of(causes, [](const WaitCause& cause) { return cause.response.is_http(500); });
 }
 
 // Whether that was the record's last refusal.

@@ -13,7 +13,8 @@ namespace holdfast {
 
 struct WaitCause {
   const char* code = "";
-  std::string detail{}, response{};  // as in Outcome
+  std::string detail{};  // as in Outcome, like the next
+  TargetResponse response{};
   bool relayed = false, partly_delivered = false;
   std::string hub_target{};  // empty if the gateway names none
   Nanoseconds seen_at{0}, since{0};

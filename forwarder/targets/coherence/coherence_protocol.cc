@@ -62,7 +62,8 @@ Outcome grpc_failure(std::string_view code, std::string_view message) {
   const auto number = parse_decimal<std::uint32_t>(code);
   const std::string_view name = number && *number < kStatusNames.size() ? kStatusNames[*number] : "UNKNOWN";
   Outcome outcome = outcome_of_grpc_status(name, message);
-  return outcome.kind == OutcomeKind::rejected ? outcome : with_response(outcome, fmt::format("gRPC {}", name));
+  return outcome.kind == OutcomeKind::rejected ? outcome
+                                               : with_response(outcome, {.error = fmt::format("gRPC {}", name)});
 }
 
 // From a load balancer or the wrong server: Coherence responds with 200 even to a call that fails.

@@ -45,7 +45,7 @@ Result<std::optional<Outcome>> token_failure(const HttpResponse& response, std::
     hold->retry_after = retry_after(response);
   }
   hold->detail = where + (hold->detail.empty() ? std::string(code_text(hold->state)) : hold->detail);
-  hold->response.clear();
+  hold->response = {};
   return hold;
 }
 

@@ -58,7 +58,7 @@ Outcome outcome_of_nosql_error(const NosqlResponse& response) {
   if (outcome.kind == OutcomeKind::rejected) {
     outcome.words = response.message.substr(0, kMaxWords);
   } else {
-    outcome = with_response(outcome, fmt::format("NoSQL error {}", response.error));
+    outcome = with_response(outcome, {.error = fmt::format("NoSQL error {}", response.error)});
   }
   return outcome;
 }

@@ -246,7 +246,7 @@ TEST(ReceiptDetail, OfAReleasedGateway_BecomesFields) {
 
 TEST(ReceiptDetail, KeepsTheReleasedPrefixes_AndEachTargetsCause) {
   Outcome hold = hold_lane("forbidden");
-  hold.hub_faults = {{"api", "forbidden", "HTTP 403"}, {"db", "unreachable"}};
+  hold.hub_faults = {{"api", "forbidden", {403}}, {"db", "unreachable"}};
   const auto expect_wire = [&](const std::string& start) {
     const std::string wire = start + " [failing api forbidden HTTP 403; db unreachable]";
     VarintWriter out;

@@ -10,12 +10,6 @@ namespace {
 
 constexpr std::size_t kMostOpenMessages = 10'000;  // the hub lists no more
 
-std::uint16_t http_status_in(std::string_view response) {
-  constexpr std::string_view kPrefix = "HTTP ";
-  if (!response.starts_with(kPrefix)) return 0;
-  return parse_decimal<std::uint16_t>(response.substr(kPrefix.size(), 3)).value_or(0);
-}
-
 }  // namespace
 
 OpenMessages OpenMessages::decode(std::string_view text) {
@@ -63,7 +57,8 @@ bool OpenMessages::note_failure(const MessageFailure& failure) {
   Entry& entry = entry_for(message_digest(failure.key), failure.id, failure.sequence);
   const std::string before = entry.latest.result.reason;
   if (entry.waits() && entry.final_failures.empty() && !failure.code.empty() && is_outcome_reason(failure.code))
-    entry.latest.result = {MessageOutcome::waiting, std::string(failure.code), http_status_in(failure.response)};
+    entry.latest.result = {MessageOutcome::waiting, std::string(failure.code),
+                           static_cast<std::uint16_t>(failure.http_status)};
   if (failure.is_final && !has_failed(failure.id, failure.sequence, failure.target))
     entry.final_failures.emplace_back(failure.sequence, failure.target);
   return failure.is_final || entry.latest.result.reason != before;

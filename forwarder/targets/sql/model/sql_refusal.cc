@@ -52,7 +52,7 @@ SqlMeaning meaning_of(const SqlDialect& dialect, const SqlRefusal& refusal, cons
 }
 
 Outcome explained(Outcome outcome, std::string context) {
-  return with_response(with_detail(std::move(outcome), ""), std::move(context), ": ");
+  return with_response(with_detail(std::move(outcome), ""), {.error = std::move(context)}, ": ");
 }
 
 Error session_error(const SqlDialect& dialect, const SqlRefusal& refusal) {

@@ -503,8 +503,8 @@ TEST_F(FleetViews, GatewayPage_SaysWhatIsWrong_WithoutCodes_AndShowsTheFleetFirs
   status.targets.push_back({"out", true});
   status.targets[0].holds.push_back({"no_stream"});
   status.targets[0].code = "credentials_refused";
-  status.targets[0].failure = {"credentials_refused", fmt::format("HTTP 401, {}", code_text("credentials_refused")),
-                               "HTTP 401"};
+  status.targets[0].failure = {
+      "credentials_refused", fmt::format("HTTP 401, {}", code_text("credentials_refused")), {401}};
   EXPECT_TRUE(has("<p>Target out: authentication failed (HTTP 401).</p>") && has("Backlog unknown")) << page();
   details.pending_claims = 2;
   EXPECT_TRUE(has("In quarantine: 1 (without a matching route).") && has("2 devices ask to be enrolled")) << page();

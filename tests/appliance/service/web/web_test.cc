@@ -307,7 +307,7 @@ TEST(Health, EachFailureBehindAGateway_HasItsOwnAlert_AndTheWorstDecides) {
   status.targets[0].login_files = {"/etc/holdfast/nats.token"};  // not the login that was refused
   expect_target_everywhere(status, Health::waiting);
   status.targets[0].status.window.causes.push_back({.code = "credentials_refused",
-                                                    .response = "HTTP 401",
+                                                    .response = {401},
                                                     .relayed = true,
                                                     .hub_target = "api",
                                                     .records = 5,
