@@ -19,12 +19,11 @@ holdfast_feature(gateway
   appliance/cli/tree/gateway_config_option.)
 holdfast_feature(bundles forwarder/bundle/ forwarder/targets/gateway/)
 holdfast_feature(downlink appliance/cli/commands/outbox_ appliance/gateway/outbox/ appliance/intake/sources/gateway/)
-holdfast_feature(refill appliance/cli/commands/refill_ appliance/service/refill/
-  appliance/service/refill_service_factory.)
+holdfast_feature(refill appliance/cli/commands/refill_ appliance/service/refill/)
 holdfast_feature(notify appliance/cli/commands/notify_ appliance/service/notify/)
 holdfast_feature(tail appliance/cli/commands/tail_ appliance/service/tail/)
 holdfast_feature(subjects appliance/cli/commands/subjects_ appliance/service/subjects/)
-holdfast_feature(sticks appliance/service/carry/ appliance/cli/commands/carry_ appliance/service/stick_service_factory.)
+holdfast_feature(sticks appliance/service/carry/ appliance/cli/commands/carry_)
 holdfast_feature(listener appliance/intake/sources/listener/)
 holdfast_feature(nats appliance/intake/sources/nats/ forwarder/clients/nats/ forwarder/targets/nats/)
 holdfast_feature(mqtt appliance/intake/sources/mqtt/ forwarder/clients/mqtt/ forwarder/targets/mqtt/)
@@ -44,7 +43,7 @@ holdfast_feature(demo appliance/cli/commands/demo_ appliance/cli/demo/)
 
 # The only files that know which features a program has (forwarder/settings/built_features.h).
 set(holdfast_registries appliance/cli/command_registry.cc appliance/intake/sources/registry.cc
-  forwarder/targets/registry.cc)
+  appliance/service/config/feature_registry.cc forwarder/targets/registry.cc)
 list(TRANSFORM holdfast_registries PREPEND ${CMAKE_SOURCE_DIR}/)
 set_source_files_properties(${holdfast_registries} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 

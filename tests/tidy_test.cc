@@ -274,6 +274,12 @@ TEST(Tidy, CodesAreFieldsOfErrors_AndNotPartsOfTheirTexts) {
   expect_none(lines_that_match(files, "ErrorKind::[a-z_]+, (fmt::format\\()?\"[a-z]+_[a-z_]+: "), "use coded_error()");
 }
 
+TEST(Tidy, FactsTravelAsValues) {
+  const std::vector<std::string> files = room_sources();
+  expect_none(lines_that_match(files, R"(dynamic_(pointer_)?cast<.*(Factory\b|\bfactory\b))"), "use the type's traits");
+  expect_none(lines_that_match(files, R"([!=]= "HTTP \d)"), "use TargetResponse::is_http()");
+}
+
 TEST(Tidy, OnlyListedFilesSyncOrRename) {
   const Names allowed = {
       // The file system, and the spool's stores.

@@ -12,6 +12,7 @@
 
 #include "appliance/base/locked_file.h"
 #include "appliance/intake/state/serial_loss.h"
+#include "appliance/service/config/feature_registry.h"
 #include "appliance/service/config/route_reach.h"
 #include "appliance/service/status/loss_alerts.h"
 #include "forwarder/net/secret_file.h"
@@ -148,7 +149,7 @@ std::unique_ptr<ReportMemo> open_report_memo(const Config& config, const Custody
 std::unique_ptr<LossStore> open_losses(const Config& config, const Custody& custody) {
   ApplianceStatus status;
   status.spool = custody.spool->status();
-  if (custody.refills) custody.refills->add_to_status(status);
+  for (const auto& feature : custody.features) feature->add_to_status(status);
   std::map<std::string, std::string> ids;
   for (const SourceConfig& source : config.sources) {
     SourceStatus& stored = status.sources.emplace_back().status;
@@ -171,6 +172,16 @@ void note_serial_losses(const Config& config, LossStore& losses) {
   }
 }
 
+Result<void> open_features(const FeatureContext& context, bool those_with_losses) {
+  for (const FeatureType& type : feature_types()) {
+    if (type.open == nullptr || type.counts_losses != those_with_losses) continue;
+    auto feature = type.open(context);
+    if (!feature) return within(context.config.appliance.state_dir, feature.error());
+    if (*feature != nullptr) context.custody.features.push_back(std::move(*feature));
+  }
+  return {};
+}
+
 // Opens the state directory unless the custody has it already.
 Result<void> load_state(const Config& config, const SecretKey& key, FileSystem& spool_files, Custody& custody) {
   const bool carries = std::ranges::any_of(
@@ -186,14 +197,10 @@ Result<void> load_state(const Config& config, const SecretKey& key, FileSystem& 
   custody.times = std::move(*times);
   custody.spool->set_time_source(custody.times);
   custody.rejections = std::make_unique<Rejections>(*custody.spool, *custody.state_files, key);
-  auto refills = make_refill_service(config, custody);
-  if (!refills) return within(config.appliance.state_dir, refills.error());
-  custody.refills = std::move(*refills);
+  HOLDFAST_TRY(open_features({config, key, spool_files, custody}, /*those_with_losses=*/true));
   custody.losses = open_losses(config, custody);
   const BootTime now{system_boot_id(), clock.monotonic(), clock.wall()};
   custody.silences = std::make_unique<SourceSilences>(*custody.state_files, config.sources, now);
-  custody.subjects = open_subject_watch(config, spool_files, *custody.state_files, key, clock);
-  if (custody.subjects) custody.observers.push_back(custody.subjects);
   const auto next_sequence = [&spool = *custody.spool] { return spool.next_sequence(); };
   for (const TargetConfig& target : config.targets) {
     custody.sent.push_back(std::make_shared<SentRecords>(*custody.state_files, target.name, system_clock(),
@@ -204,7 +211,6 @@ Result<void> load_state(const Config& config, const SecretKey& key, FileSystem& 
     for (const std::string& gateway : gateway_target_names(config))
       custody.reports->carry_over(gateway, custody.losses->missing_from_totals(gateway));
   }
-  if (carries) custody.carry = make_stick_service(config, key, custody);
   if (config.uplinks.empty()) {
     find_renamed_uplinks({}, *custody.state_files);  // marks the last one as removed
     return {};
@@ -269,7 +275,8 @@ Result<void> apply_config(const Config& config, const SecretKey& key, FileSystem
   }
   custody.spool->set_active_targets(custody.targets);
   HOLDFAST_TRY(number_routes(config, custody));
-  return load_state(config, key, spool_files, custody);
+  HOLDFAST_TRY(load_state(config, key, spool_files, custody));
+  return open_features({config, key, spool_files, custody}, /*those_with_losses=*/false);
 }
 
 }  // namespace
@@ -348,9 +355,7 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   status.uplinks = custody.uplinks->status(status.spool);
   if (custody.rejections) status.rejections = custody.rejections->views();
   if (custody.silences) status.silent_sources = custody.silences->alerts();
-  if (custody.subjects) status.subject_alerts = custody.subjects->alerts();
-  if (custody.carry) custody.carry->add_to_status(status);
-  if (custody.refills) custody.refills->add_to_status(status);
+  for (const auto& feature : custody.features) feature->add_to_status(status);
   if (custody.losses) note_serial_losses(config, *custody.losses);
   update_losses(custody, status);
   return status;

@@ -5,20 +5,20 @@
 #include <memory>
 #include <vector>
 
+#include "appliance/intake/intake_observer.h"
+#include "appliance/intake/router.h"
 #include "appliance/service/config/config.h"
+#include "appliance/service/control/feature.h"
 #include "appliance/service/control/refill_service.h"
 #include "appliance/service/control/rejections.h"
 #include "appliance/service/control/stick_service.h"
-#include "appliance/service/control/subject_watch.h"
-#include "appliance/intake/intake_observer.h"
-#include "appliance/intake/router.h"
 #include "appliance/service/status/appliance_status.h"
 #include "appliance/service/status/loss_store.h"
 #include "appliance/service/status/report_memo.h"
 #include "appliance/service/status/source_silences.h"
 #include "crypto/secret.h"
-#include "forwarder/delivery/state/sent_records.h"
 #include "forwarder/delivery/clock/timekeeper.h"
+#include "forwarder/delivery/state/sent_records.h"
 #include "forwarder/uplink/uplinks.h"
 #include "spool/fs/posix_file.h"
 #include "spool/spool.h"
@@ -38,11 +38,19 @@ struct Custody {
   std::unique_ptr<Rejections> rejections;  // null without state_files
   std::unique_ptr<LossStore> losses;       // null without state_files
   std::unique_ptr<SourceSilences> silences;  // null without state_files
-  std::shared_ptr<SubjectWatch> subjects;    // null without state_files, or without the feature
   std::unique_ptr<ReportMemo> reports;  // null without gateway targets
   std::shared_ptr<StickService> carry;  // null without gateway targets
-  std::unique_ptr<RefillService> refills;  // null unless records are kept, or refills are listed
+  std::shared_ptr<RefillService> refills;  // null unless records are kept, or refills are listed
   IntakeObservers observers;               // of every source
+  Features features;                       // those that are open, with `carry` and `refills`
+};
+
+// What a feature is opened with. It may keep `config` and what `custody` points to, and may add itself to `custody`.
+struct FeatureContext {
+  const Config& config;
+  const SecretKey& key;
+  FileSystem& spool_files;
+  Custody& custody;
 };
 
 // Makes the directories when they are missing (0700), and takes them back when there will be no spool in them.
@@ -60,11 +68,6 @@ struct StateView {
 Result<StateView> open_state_view(const Config& config, std::unique_ptr<File> scratch);
 // As open_custody, but writes nothing to the disk. `view` must outlive the result.
 Result<Custody> open_custody_in_view(const Config& config, const SecretKey& key, StateView& view);
-
-// Defined by the feature "sticks", or else in appliance/cli/absent_features.cc.
-std::shared_ptr<StickService> make_stick_service(const Config& config, const SecretKey& key, const Custody& custody);
-// Likewise for the feature "refill". `config` outlives the result, which may be null.
-Result<std::unique_ptr<RefillService>> make_refill_service(const Config& config, const Custody& custody);
 
 // The status without sources and targets, as it is when the service is not running. It stores new losses.
 ApplianceStatus idle_status(const Config& config, const Custody& custody);

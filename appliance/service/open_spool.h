@@ -10,7 +10,6 @@
 
 #include "appliance/base/log.h"
 #include "appliance/service/control/commands.h"
-#include "appliance/service/control/notifier.h"
 #include "appliance/service/custody.h"
 #include "appliance/service/drop_log.h"
 #include "appliance/service/periodic_requeue.h"
@@ -28,7 +27,6 @@ class OpenSpool {
 
   const Custody& custody() const { return custody_; }
   Spool& spool() const { return *custody_.spool; }
-  Notifier* notifier() const { return notifier_.get(); }  // null without [notify]
 
   // One round. Returns the pause until the next. `io`: the spool has failed.
   Result<Nanoseconds> maintain();
@@ -39,6 +37,9 @@ class OpenSpool {
   ApplianceStatus status(std::vector<SourceView> sources = {}, std::vector<TargetView> targets = {}) const;
   // For run_command().
   Premises premises(decltype(Premises::status) status, decltype(Premises::order) order) const;
+
+  // As Feature::stop(). Call it before close().
+  bool stop_features(Nanoseconds deadline);
 
   struct Closing {
     Nanoseconds flush_time{0};  // the rest stays in the journal
@@ -55,7 +56,6 @@ class OpenSpool {
   const PeriodicRequeue::UplinkOf uplink_of_;
   std::optional<PeriodicRequeue> requeue_;
   std::optional<DropLog> drop_log_;
-  const std::unique_ptr<Notifier> notifier_;
 };
 
 // Without a status, orders or sources that catch up.

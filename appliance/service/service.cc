@@ -89,7 +89,12 @@ Service::Service(std::shared_ptr<const ServiceConfig> config, Custody custody, c
   const auto live = [this] { return !stopping_ && loops_run(loops_seen(Progress::now())); };
   const std::lock_guard lock(web_mutex_);
   ServiceProbe probe{[this] { return view(); }, live, &activity_, service_config_->extension};
-  if (custody_.subjects) probe.subjects = std::bind_front(&SubjectWatch::page_section, custody_.subjects);
+  probe.feature_sections = [this](std::size_t most_bytes) {
+    Html sections;
+    for (const auto& feature : custody_.features)
+      feature->add_page_section(sections, most_bytes - std::min(sections.source().size(), most_bytes));
+    return sections;
+  };
   web_ = start_web_service(config_, probe, log_);
 }
 
@@ -217,8 +222,7 @@ void Service::watch() {
   const Nanoseconds now = Progress::now();
   for (const auto& source : sources_) source->look(now);
   for (const auto& target : deliveries_->targets()) target->look(now);
-  if (service_config_->extension != nullptr && custody_.subjects)
-    service_config_->extension->note_sites(*custody_.subjects);
+  if (ServiceExtension* gateway = service_config_->extension) gateway->note_sites(custody_.features);
   ApplianceStatus status = view();
   {
     const std::lock_guard lock(mutex_);
@@ -235,7 +239,7 @@ void Service::watch() {
     tell_changes(sources_told_[place], status.sources[place]);
   sources_told_ = status.sources;
   const std::vector<Alert> looks = attentions(status);
-  if (Notifier* notifier = spool_.notifier()) notifier->note(looks, status);
+  for (const auto& feature : custody_.features) feature->note_alerts(looks, status);
   const Watch::Changes changes = watch_.look(now, looks);
   for (const Alert& one : changes.began)
     log_.warning(one.severity == Health::waiting ? Fixed("waiting") : Fixed("needs attention"),
@@ -382,8 +386,7 @@ Service::Closed Service::close(Nanoseconds began, const StopLimits& limits) {
   upkeep_->stop();
   const bool watcher_ended = watcher_->ended_by(began + limits.upkeep);
   if (!upkeep_->ended_by(began + limits.upkeep)) return {.upkeep_ended = false};
-  if (Notifier* notifier = spool_.notifier(); notifier != nullptr && !notifier->stop(began + limits.upkeep))
-    return {.upkeep_ended = false};
+  if (!spool_.stop_features(began + limits.upkeep)) return {.upkeep_ended = false};
   for (const auto& source : sources_) source_starter_.note_losses(*source);
   const Nanoseconds flush_time = std::max(began + limits.flush - Progress::now(), Nanoseconds(1s));
   const auto closed = spool_.close({flush_time, source_views(), watcher_ended});

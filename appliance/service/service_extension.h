@@ -10,7 +10,7 @@
 #include "appliance/base/json.h"
 #include "appliance/base/log.h"
 #include "appliance/service/config/config_file.h"
-#include "appliance/service/control/subject_watch.h"
+#include "appliance/service/control/feature.h"
 #include "appliance/service/web/web_service.h"
 #include "spool/spool.h"
 
@@ -42,8 +42,8 @@ class ServiceExtension : public WebExtension {
   // Never waits.
   virtual bool is_hung() const = 0;
   virtual std::vector<Alert> alerts(const ApplianceStatus& status) = 0;
-  // Every few seconds: passes on what the devices have reported, and tells the fleet view of silent subjects.
-  virtual void note_sites(SubjectWatch& subjects) = 0;
+  // Every few seconds: passes on what the devices have reported, and tells the fleet view what the features have found.
+  virtual void note_sites(const Features& features) = 0;
   virtual void add_status_fields(const ApplianceStatus& status, Json& answer) const = 0;
 };
 

@@ -16,8 +16,8 @@
 #include "appliance/base/allocator.h"
 #include "appliance/base/exit_code.h"
 #include "appliance/base/systemd.h"
+#include "appliance/service/config/feature_registry.h"
 #include "appliance/service/control/control_server.h"
-#include "appliance/service/control/tail_service.h"
 #include "appliance/service/service.h"
 #include "appliance/service/socket_note.h"
 #include "spool/fs/posix_file.h"
@@ -47,6 +47,14 @@ Error stopping_error() {
   return {ErrorKind::unavailable, "the service is stopping"};
 }
 
+Features make_lasting_features() {
+  Features features;
+  for (const FeatureType& type : feature_types()) {
+    if (type.make_lasting != nullptr) features.push_back(type.make_lasting());
+  }
+  return features;
+}
+
 class Supervisor {
  public:
   Supervisor(ServiceConfig config, const SecretKey& key, Log& log)
@@ -62,7 +70,7 @@ class Supervisor {
 
   // In the control server's threads.
   CallAnswer answer(const CommandCall& call, const Peer& peer);
-  CallAnswer answer_tail(const CommandCall& call, const Peer& peer);
+  CallAnswer answer_beside_reloads(const CommandCall& call, const Peer& peer);
   CallAnswer run_in_service(const CommandCall& call, const Peer& peer);
   std::future<Result<Json>> request_reload();
 
@@ -74,7 +82,7 @@ class Supervisor {
   void resume_commands();
   Result<void> replace_service(const std::shared_ptr<const ServiceConfig>& next);
   Result<void> start_service(const std::shared_ptr<const ServiceConfig>& config, const std::set<std::string>& paused);
-  void add_tail(Custody& custody);
+  void attach_lasting_features(Custody& custody);
   void serve_control(int listening, const std::string& path);
 
   std::shared_ptr<const ServiceConfig> config_;
@@ -82,7 +90,7 @@ class Supervisor {
   const SecretKey& key_;
   Log& log_;
   Watch watch_;
-  const std::shared_ptr<TailService> tail_ = make_tail_service();  // may be null
+  const Features lasting_features_ = make_lasting_features();
   std::atomic<bool> stopping_ = false;
 
   ControlLoop loop_;
@@ -119,7 +127,7 @@ int Supervisor::run(Custody custody) {
     extension_->attach(*custody.spool);
     extension_->start(log_);
   }
-  add_tail(custody);
+  attach_lasting_features(custody);
   const Spool& spool = *custody.spool;
   service_ = std::make_unique<Service>(config_, std::move(custody), std::set<std::string>(), sources_, log_, watch_);
   reloader_ = std::make_unique<Worker>("reload", [this] { return serve_reloads(); });
@@ -198,18 +206,17 @@ CallAnswer Supervisor::answer(const CommandCall& call, const Peer& peer) {
   }
   if (extension_ != nullptr && find_command(call.command).needs_gateway)
     return {extension_->store_carried(call.arguments)};
-  if (find_command(call.command).form == AnswerForm::messages) return answer_tail(call, peer);
+  if (find_command(call.command).run_beside_reloads != nullptr) return answer_beside_reloads(call, peer);
   if (find_command(call.command).form != AnswerForm::reloaded) return run_in_service(call, peer);
   log_.info("reload requested", {{"uid", peer.uid}});
   return {request_reload().get()};
 }
 
 // It neither waits for a reload nor delays one. Only a reader's first request is logged.
-CallAnswer Supervisor::answer_tail(const CommandCall& call, const Peer& peer) {
-  if (!tail_) return {unknown_command()};
+CallAnswer Supervisor::answer_beside_reloads(const CommandCall& call, const Peer& peer) {
   if (call.arguments["reader"].is_null())
     log_.info("operator command", {{"command", OwnWords{call.command}}, {"uid", peer.uid}});
-  return {tail_->answer(call.arguments)};
+  return {find_command(call.command).run_beside_reloads(lasting_features_, call.arguments)};
 }
 
 CallAnswer Supervisor::run_in_service(const CommandCall& call, const Peer& peer) {
@@ -349,7 +356,7 @@ Result<void> Supervisor::start_service(const std::shared_ptr<const ServiceConfig
       config_ = config;
       if (extension_ != nullptr) extension_->attach(*custody->spool);
       log_.configure(config->config().appliance.log_level, config->config().appliance.log_format);
-      add_tail(*custody);
+      attach_lasting_features(*custody);
       service_ = std::make_unique<Service>(config, std::move(*custody), paused, sources_, log_, watch_, before_reload_);
       return {};
     }
@@ -361,10 +368,8 @@ Result<void> Supervisor::start_service(const std::shared_ptr<const ServiceConfig
   return stopping_error();
 }
 
-void Supervisor::add_tail(Custody& custody) {
-  if (!tail_) return;
-  tail_->configure(custody.spool->site(), system_clock(config_->config().appliance.trust_clock));
-  custody.observers.push_back(tail_);
+void Supervisor::attach_lasting_features(Custody& custody) {
+  for (const auto& feature : lasting_features_) feature->attach({config_->config(), key_, *custody.files, custody});
 }
 
 // Connections to the previous socket stay open, so the caller of a reload still gets its response.

@@ -25,7 +25,9 @@ class PointEncoder {
   virtual bool reads_time() const = 0;
 };
 
-// Reads the target's table `point`, which may be missing. Null in a program without the feature.
+// Reads the target's table `point`, which may be missing. The feature "points" defines it.
 std::shared_ptr<const PointEncoder> read_point_encoder(ConfigTable& target, const std::string& site);
+// The same for the core. Null in a program without the feature.
+std::shared_ptr<const PointEncoder> read_point_encoder_if_built(ConfigTable& target, const std::string& site);
 
 }  // namespace holdfast

@@ -1,8 +1,11 @@
 #include "forwarder/targets/registry.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <vector>
 
+#include "forwarder/clients/point_encoder.h"
 #include "forwarder/settings/built_features.h"
 
 namespace holdfast {
@@ -29,6 +32,17 @@ std::string_view missing_feature_of_target(std::string_view type) {
 #include "forwarder/targets/types.def"
 #undef HOLDFAST_TARGET
   return {};
+}
+
+std::string missing_feature_text(std::string_view feature) {
+  return fmt::format("needs the feature \"{}\", which this program was built without; use a full build of holdfast",
+                     feature);
+}
+
+std::shared_ptr<const PointEncoder> read_point_encoder_if_built(ConfigTable& target, const std::string& site) {
+  if constexpr (is_built("points")) return read_point_encoder(target, site);
+  if (target.has("point")) target.complain("point", missing_feature_text("points"));
+  return nullptr;
 }
 
 const Code* find_type_code(const CodeFilter& matches) {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "forwarder/target_type.h"
@@ -12,5 +13,7 @@ namespace holdfast {
 std::span<const TargetType> target_types();
 // The feature that has this type, if the program was built without it. Otherwise empty.
 std::string_view missing_feature_of_target(std::string_view type);
+// The error about a configuration that needs a feature which this program lacks.
+std::string missing_feature_text(std::string_view feature);
 
 }  // namespace holdfast

@@ -82,7 +82,6 @@ OTHER_JSON = {
     "appliance/service/tail/tail_feed.cc": "",  # between `tail` and the service, like the next two
     "appliance/service/tail/tail_message.cc": "tail_json",
     "appliance/cli/commands/tail_command.cc": "",
-    "appliance/cli/sync/sync_notify.cc": "",  # a request
     "appliance/gateway/fleet/bucket_session.cc": "",  # the JetStream API
     "appliance/intake/sources/nats/listener/stream_replies.cc": "",  # likewise, like the next
     "appliance/intake/sources/nats/listener/nats_peer.cc": "report",

@@ -4,6 +4,7 @@
 #include "appliance/cli/tree/command_tree.h"
 #include "appliance/service/config/any_config.h"
 #include "appliance/service/config/service_check.h"
+#include "appliance/service/notify/notify_settings.h"
 #include "appliance/service/notify/notify_trial.h"
 #include "appliance/service/terminal/console.h"
 
@@ -16,7 +17,7 @@ int run_notify_test(const std::string& file) {
   if (const auto unit = unit_that_runs(file)) adopt_unit_environment(*unit, file, environment);
   const AnyConfig loaded = ConfigFile(file).load();
   if (!tell_findings(file, loaded)) return kExitUsage;
-  if (!loaded.config.notify)
+  if (notify_settings(loaded.config) == nullptr)
     return fail({ErrorKind::invalid, file + " has no [notify]; add it with `holdfast add --notify URL`"}, kExitUsage);
   return try_notifications(loaded.config, put);
 }

@@ -7,6 +7,7 @@
 #include "appliance/cli/client/session.h"
 #include "appliance/cli/tree/command_tree.h"
 #include "appliance/service/status/status_text.h"
+#include "appliance/service/subjects/subject_watch.h"
 #include "appliance/service/terminal/console.h"
 #include "appliance/service/terminal/terminal_text.h"
 #include "forwarder/settings/quantity.h"
@@ -32,7 +33,7 @@ std::string subjects_table(const Json::List& subjects) {
 
 // A pattern with a typing error raises no alert.
 void say_unmatched_patterns(const Config& config, const Json::List& subjects) {
-  for (const Expectation& rule : config.expectations) {
+  for (const Expectation& rule : expectations_of(config)) {
     for (const std::string& pattern : rule.subjects) {
       const auto matches = [&](const Json& one) { return subject_matches(pattern, one["subject"].text()); };
       if (std::ranges::none_of(subjects, matches))

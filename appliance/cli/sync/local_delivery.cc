@@ -128,7 +128,7 @@ Result<Json> LocalDelivery::finish(std::unique_ptr<LocalDelivery> delivery) {
   self->upkeep_.stop();
   if (!self->upkeep_.ended_by(began + kUpkeepEndsWithin))
     return Error{ErrorKind::io, "spool maintenance is hung; check the disk"};
-  if (Notifier* notifier = self->spool_.notifier()) ended = notifier->stop(began + kUpkeepEndsWithin) && ended;
+  ended = self->spool_.stop_features(began + kUpkeepEndsWithin) && ended;
   Result<Json> last = Json();
   const auto report = [&] {
     last = self->ask("backlog", Json());

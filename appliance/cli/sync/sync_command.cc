@@ -19,7 +19,6 @@
 #include "appliance/cli/client/source_survey.h"
 #include "appliance/cli/client/sync_locks.h"
 #include "appliance/cli/sync/sync_backend.h"
-#include "appliance/cli/sync/sync_notify.h"
 #include "appliance/cli/sync/sync_tracker.h"
 #include "appliance/cli/sync/sync_user.h"
 #include "appliance/cli/tree/command_tree.h"
@@ -50,10 +49,34 @@ struct SyncOptions {
   bool spool_only = false;
   bool retry_rejected = false;
   bool report = false;
-  bool notifies = false;
+  bool waits_for_features = false;
   SyncGivesUp gives_up;
   int max_records = 0;  // 0: all
 };
+
+// Waits until the features have used the link for the last time, or a stop is requested. It cannot fail.
+void let_features_end_sync(SyncBackend& backend, bool has_succeeded, const std::stop_token& stop) {
+  constexpr Nanoseconds kEndResponseLimit = std::chrono::seconds(5), kEndPoll = std::chrono::milliseconds(50);
+  constexpr Nanoseconds kLongestWait = std::chrono::minutes(5);  // two requests with the highest `timeout`, and a save
+  const Nanoseconds deadline = Progress::now() + kLongestWait;
+  Json arguments = Json::Fields{{"sync_succeeded", has_succeeded}};
+  while (!stop.stop_requested() && Progress::now() < deadline) {
+    const auto response = backend.ask("backlog", arguments, kEndResponseLimit);
+    if (!response || !(*response)["ending_sync"].flag()) return;
+    arguments = Json();
+    std::this_thread::sleep_for(kEndPoll);
+  }
+}
+
+// The same after a sync that has needed no spool. It creates one if it can, for the state of the features and uplinks.
+void end_sync_without_spool(const CommandConfig& loaded, const std::string& key_file, bool has_succeeded) {
+  if (!prepare_state_directory(loaded)) return;
+  const Result<Descriptor> lock = lock_for_sync(loaded.config);
+  if (!lock) return;
+  SyncBackend backend(loaded, key_file, "", 0);
+  let_features_end_sync(backend, has_succeeded, {});
+  (void)backend.finish();
+}
 
 Result<Nanoseconds> parse_sync_timeout(const std::string& text) {
   const auto timeout = parse_duration(text);
@@ -156,8 +179,8 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
     if (written) tracker.note_counts(parsed(*written), ended);
     is_unsaved = written && (*written)["settlements_unsaved"].flag();
   }
-  if (options.notifies && polled)
-    notify_after_sync(backend, sync_exit_code(tracker.result(ended, false, "")) == kExitGood, stop);
+  if (options.waits_for_features && polled)
+    let_features_end_sync(backend, sync_exit_code(tracker.result(ended, false, "")) == kExitGood, stop);
   const Result<Json> last = backend.finish();
   if (!polled && polled.error().kind != ErrorKind::unavailable) return polled.error();
   if (!last) return last.error();
@@ -200,8 +223,8 @@ Result<Json> sync_backlog(const CommandConfig& loaded, const CommonOptions& comm
     // Only opening a spool reports that the former one was lost.
     if (::lstat((config.appliance.state_dir + '/' + kSpareManifestFile).c_str(), &facts) != 0) {
       auto result = sync_without_spool(config, options);
-      if (options.notifies && result && !result->is_null())
-        notify_without_spool(loaded, offline_key_file(config, common), sync_exit_code(*result) == kExitGood);
+      if (options.waits_for_features && result && !result->is_null())
+        end_sync_without_spool(loaded, offline_key_file(config, common), sync_exit_code(*result) == kExitGood);
       if (!result || !result->is_null()) return result;
     }
     HOLDFAST_TRY(prepare_state_directory(loaded));
@@ -233,7 +256,7 @@ int run_sync(const CommonOptions& common, SyncOptions options) {
   if (!loaded) return kExitUsage;
   // Without the service, a full spool pauses the sources. Eviction would drop the backlog that is to be delivered.
   loaded->config.spool.evict.clear();
-  options.notifies = loaded->config.notify != nullptr || loaded->has_errors;
+  options.waits_for_features = loaded->config.acts_after_sync || loaded->has_errors;
   if (!guard_secrets()) return kExitTemporary;
   ::umask(077);
   (void)std::signal(SIGPIPE, SIG_IGN);

@@ -179,8 +179,9 @@ class CustodyGateway final : public ServiceExtension {
     return all;
   }
 
-  void note_sites(SubjectWatch& subjects) override {
-    balance_->note_silent_subjects(follow_site_reports(subjects, *fleet_, *authenticator_->devices(), hub_));
+  void note_sites(const Features& features) override {
+    if (auto* subjects = find_feature<SubjectWatch>(features))
+      balance_->note_silent_subjects(follow_site_reports(*subjects, *fleet_, *authenticator_->devices(), hub_));
   }
 
   void add_status_fields(const ApplianceStatus& status, Json& answer) const override {

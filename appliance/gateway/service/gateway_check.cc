@@ -7,9 +7,9 @@
 #include <cerrno>
 #include <filesystem>
 
-#include "appliance/base/notify_config.h"
 #include "appliance/gateway/devices/device_table.h"
 #include "appliance/intake/listener/listener_config.h"
+#include "appliance/service/config/feature_registry.h"
 #include "appliance/service/config/surroundings.h"
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/clients/nats/nats_config.h"
@@ -110,7 +110,7 @@ std::size_t check_gateway_environment(const GatewayConfig& config, Findings& fin
     check_surroundings(config, findings);
   } else {
     for (const TargetConfig& target : config.targets) target.factory->check_environment(target.lines, findings);
-    if (config.notify) check_notify_files(*config.notify, findings);
+    check_feature_files(config, findings);
     advise_spool(config, findings);
   }
   return check_devices_file(config, findings);

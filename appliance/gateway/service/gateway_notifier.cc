@@ -15,11 +15,11 @@ GatewayNotifier::GatewayNotifier(std::string state_dir, const std::string& confi
 
 void GatewayNotifier::configure(const Config& config) {
   if (!stop()) return log_.error("cannot apply [notify], because the disk hangs; reload again later");
-  if (std::error_code ignored; config.notify && !directory_) {
+  if (std::error_code ignored; notify_settings(config) != nullptr && !directory_) {
     std::filesystem::create_directories(state_dir_, ignored);
     if (auto opened = open_state_directory(state_dir_)) directory_ = std::move(*opened);
   }
-  auto next = config.notify ? make_notifier(config, {directory_.get(), nullptr, &log_, file_}) : nullptr;
+  auto next = make_notifier(config, {directory_.get(), nullptr, &log_, file_});
   const std::lock_guard lock(mutex_);
   notifier_ = std::move(next);
 }
@@ -35,7 +35,7 @@ void GatewayNotifier::note(const std::vector<Alert>& alerts) {
   if (!notifier_) return;
   ApplianceStatus status;
   status.running = status.is_gateway = true;
-  notifier_->note(alerts, status);
+  notifier_->note_alerts(alerts, status);
 }
 
 bool GatewayNotifier::stop() {

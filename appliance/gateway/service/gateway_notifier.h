@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "appliance/service/control/notifier.h"
+#include "appliance/service/notify/notifier.h"
 
 namespace holdfast {
 

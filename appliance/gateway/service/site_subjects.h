@@ -7,7 +7,7 @@
 
 #include "appliance/gateway/devices/device_table.h"
 #include "appliance/gateway/fleet/fleet_service.h"
-#include "appliance/service/control/subject_watch.h"
+#include "appliance/service/subjects/subject_watch.h"
 
 namespace holdfast {
 

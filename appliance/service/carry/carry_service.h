@@ -43,6 +43,8 @@ inline constexpr std::size_t kCarriedBundleBytes = std::size_t{1} << 20;
 // More than the receipt of a carried bundle can take.
 inline constexpr std::size_t kMaxCarriedReceiptBytes = std::size_t{1} << 20;
 
+enum class CarryStep : std::uint8_t { list, begin, lookup, receipt, bundle, parts, report, confirm };
+
 class CarryService final : public StickService {
  public:
   // `numbers` and `sent` are those of config.targets. The spool, the file system (rooted in state_dir) and the clock
@@ -52,9 +54,10 @@ class CarryService final : public StickService {
                const Clock& clock, const SecretKey& spool_key, LossStore* losses = nullptr,
                std::shared_ptr<Timekeeper> times = nullptr, ReportMemo* reports = nullptr);
 
-  Result<Json> run(const Premises& premises, CarryStep step, const Json& arguments) override;
+  Result<Json> run(const Premises& premises, CarryStep step, const Json& arguments);
   std::shared_ptr<CarriedRecords> records_of(const std::string& target) override;
   void share_transfers(const std::string& name, Target& target) const override;
+  // The alerts about sticks, and the records that are on their way in parts.
   void add_to_status(ApplianceStatus& status) override;
   // Null unless the target sends bundles.
   std::shared_ptr<OpenTransfers> transfers_of(const std::string& target) const;

@@ -1,7 +1,5 @@
 #include "appliance/service/config/any_config.h"
 
-#include <fmt/format.h>
-
 #include <utility>
 
 #include "forwarder/settings/config_table.h"
@@ -31,11 +29,6 @@ LoadedConfig ConfigFile::load_with_spool() const {
                                 "run the command on a device, or add [spool] and restart the gateway");
   AnyConfig loaded = load();
   return std::move(static_cast<LoadedConfig&>(loaded));
-}
-
-std::string missing_feature_text(std::string_view feature) {
-  return fmt::format("needs the feature \"{}\", which this program was built without; use a full build of holdfast",
-                     feature);
 }
 
 }  // namespace holdfast

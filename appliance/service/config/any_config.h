@@ -49,9 +49,6 @@ class ConfigFile {
   int gateway_line_ = 0;
 };
 
-// The error about a configuration that needs a feature which this program lacks.
-std::string missing_feature_text(std::string_view feature);
-
 // These two are defined by the gateway feature, or else in appliance/cli/absent_features.cc.
 AnyConfig load_gateway_text(const ConfigText& text, const std::string& path);
 // Claims no writer's name.

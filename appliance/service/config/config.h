@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <any>
 #include <memory>
 #include <optional>
 #include <string>
@@ -47,18 +48,16 @@ struct RouteConfig {
   std::vector<std::string> sources{};  // empty: all, except a gateway source
 };
 
-// An [[expect]]: each subject that matches must be heard this often.
-struct Expectation {
-  std::vector<std::string> subjects;
-  Nanoseconds every{0};
-};
-
 struct ControlConfig {
   std::string socket = "/run/holdfast/control.sock";
   KeyLines lines;
 };
 
-struct NotifyConfig;
+// The key `uplinks` of a feature's section.
+struct FeatureUplinks {
+  std::vector<std::string> names;
+  KeyLines lines;
+};
 
 struct Config {
   ApplianceConfig appliance;
@@ -77,9 +76,21 @@ struct Config {
   bool holds_posts = false;      // of [gateway]: a relay's POST waits for an HTTP target that relays
   Nanoseconds requeue_every{0};  // of [spool]; zero: never
   std::vector<ConfiguredPath> paths{};           // all that the file names
-  std::shared_ptr<const NotifyConfig> notify{};  // null without [notify]
-  std::vector<Expectation> expectations{};
+
+  // The features fill these (feature_registry.h).
+  std::vector<std::any> feature_settings{};  // each has a type of its own
+  std::vector<FeatureUplinks> feature_uplinks{};
+  bool acts_after_sync = false;  // see Feature::end_sync()
 };
+
+// Null if no feature has stored settings of that type.
+template <typename Settings>
+const Settings* find_settings(const Config& config) {
+  for (const std::any& one : config.feature_settings) {
+    if (const auto* found = std::any_cast<Settings>(&one)) return found;
+  }
+  return nullptr;
+}
 
 inline std::string spool_directory(const Config& config) {
   return config.appliance.state_dir + "/spool";

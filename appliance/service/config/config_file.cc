@@ -9,16 +9,16 @@
 #include <cstring>
 #include <filesystem>
 
-#include "appliance/base/notify_config.h"
+#include "appliance/intake/sources/registry.h"
+#include "appliance/intake/state/source_ids.h"
 #include "appliance/service/config/any_config.h"
 #include "appliance/service/config/config_rules.h"
 #include "appliance/service/config/config_sections.h"
 #include "appliance/service/config/disk_limits.h"
 #include "appliance/service/config/drop_rules.h"
+#include "appliance/service/config/feature_registry.h"
 #include "appliance/service/config/installation.h"
 #include "appliance/service/config/target_state_file.h"
-#include "appliance/intake/state/source_ids.h"
-#include "appliance/intake/sources/registry.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/reading/source_time.h"
 #include "forwarder/settings/environment.h"
@@ -171,8 +171,7 @@ void read_delivery_tables(ConfigTable& top, Config& config) {
         source.unset_variable = in.unset_variable();
     }
   });
-  config.notify = read_notify(top);
-  config.expectations = read_expectations(top);
+  read_feature_sections(top, config);
 }
 
 // `file` holds the text; it may be empty.

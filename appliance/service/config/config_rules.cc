@@ -5,6 +5,7 @@
 #include <set>
 #include <string>
 
+#include "appliance/service/config/feature_registry.h"
 #include "appliance/service/config/route_reach.h"
 #include "appliance/service/config/uplink_rules.h"
 #include "forwarder/settings/rules.h"
@@ -174,32 +175,6 @@ void warn_of_unrouted_subjects(const Config& config, Findings& findings) {
   }
 }
 
-// An ignored message is no sign of life.
-void check_expected_pattern(const Config& config, const std::string& pattern, Findings& findings) {
-  std::vector<std::string> ignored;
-  for (const RouteConfig& route : config.routes) {
-    if (!take_some(route.subjects, pattern)) continue;
-    if (!route.ignore) return;
-    const auto passes_by = [&](const SourceConfig& source) {
-      return !is_open_to(route, source) && source.may_produce(pattern);
-    };
-    if (!route.sources.empty() && std::ranges::any_of(config.sources, passes_by)) continue;
-    ignored.insert(ignored.end(), route.subjects.begin(), route.subjects.end());
-    if (!take_all(ignored, pattern)) continue;
-    findings.error(route.lines, "ignore",
-                   "drops all of " + in_quotes(pattern) + ", which an [[expect]] waits for; change one of the two");
-    return;
-  }
-}
-
-void check_expectations(const Config& config, Findings& findings) {
-  for (const Expectation& rule : config.expectations) {
-    for (const std::string& pattern : rule.subjects) {
-      if (pattern_rule(pattern) == nullptr) check_expected_pattern(config, pattern, findings);
-    }
-  }
-}
-
 // Whether some message of the source is named so, by its own rule or that of a route which it reaches.
 bool has_strategy(const Config& config, const SourceConfig& source, std::initializer_list<Strategy> wanted) {
   return std::ranges::any_of(identities_of(config, source), [&](const AppliedIdentity& identity) {
@@ -349,8 +324,8 @@ void check_gateway_rules(const Config& config, Findings& findings) {
   for (const RouteConfig& route : config.routes) check_route_targets(config, route, findings);
   check_required_target(config, findings);
   warn_of_unreachable_routes(config, findings);
+  validate_features(config, findings);
   if (!config.takes_custody) return;
-  check_expectations(config, findings);
   for (const TargetConfig& target : config.targets) check_keep_order(target, findings);
   check_spool(config, findings);
   check_optional_backlogs(config, findings);
@@ -375,7 +350,7 @@ void check_rules(const Config& config, Findings& findings) {
   check_target_pairs(config, findings);
   for (const RouteConfig& route : config.routes) check_route_targets(config, route, findings);
   check_route_sources(config, findings);
-  check_expectations(config, findings);
+  validate_features(config, findings);
   check_spool(config, findings);
   check_optional_backlogs(config, findings);
 

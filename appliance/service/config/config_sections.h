@@ -29,7 +29,5 @@ void read_control(ConfigTable& in, ControlConfig& control);
 // Uses the site, the state directory and the sources of `config`.
 TargetConfig read_target(ConfigTable& in, const Config& config);
 RouteConfig read_route(ConfigTable& in);
-// Defined by the feature "subjects", or else in appliance/cli/absent_features.cc.
-std::vector<Expectation> read_expectations(ConfigTable& top);
 
 }  // namespace holdfast

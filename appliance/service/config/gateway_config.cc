@@ -7,11 +7,11 @@
 #include <initializer_list>
 #include <utility>
 
-#include "appliance/base/notify_config.h"
 #include "appliance/service/config/any_config.h"
 #include "appliance/service/config/config_rules.h"
 #include "appliance/service/config/config_sections.h"
 #include "appliance/service/config/disk_limits.h"
+#include "appliance/service/config/feature_registry.h"
 #include "appliance/service/config/installation.h"
 #include "appliance/service/config/writer_name.h"
 #include "crypto/key_pair.h"
@@ -225,12 +225,7 @@ void read_gateway_file(ConfigTable& top, GatewayConfig& config, const ClaimWrite
   config.control.socket.clear();
   top.section("control", false, [&](ConfigTable& in) { read_control(in, config.control); });
   top.section("web", false, [&](ConfigTable& in) { read_web(in, config.web); });
-  config.expectations = read_expectations(top);
-  if (!config.takes_custody && !config.expectations.empty())
-    top.complain("expect", "needs a gateway with a [spool]; add one, or put [[expect]] into each device's file");
-  config.notify = read_notify(top);
-  if (config.notify && !config.notify->uplinks.empty())
-    findings.error(config.notify->lines, "uplinks", "does not apply to a gateway, which has no [[uplink]]; remove it");
+  read_feature_sections(top, config);
   top.each("target", [&](ConfigTable& in) { read_gateway_target(in, config, claim, findings); });
   top.each("route", [&](ConfigTable& in) {
     refuse_device_keys(in, {"priority", "identity"}, "because the device's routes decide it");

@@ -7,9 +7,9 @@
 #include <cstdlib>
 #include <optional>
 
-#include "appliance/base/notify_config.h"
 #include "appliance/service/config/disk_limits.h"
 #include "appliance/service/config/drop_rules.h"
+#include "appliance/service/config/feature_registry.h"
 #include "appliance/service/config/key_file.h"
 #include "appliance/service/config/source_files.h"
 #include "appliance/service/config/uplink_rules.h"
@@ -83,7 +83,7 @@ void check_surroundings(const Config& config, Findings& findings) {
                            "\" do not respond, so some checks were skipped; check their disk or network share");
   }
   for (const TargetConfig& target : config.targets) target.factory->check_environment(target.lines, findings);
-  if (config.notify) check_notify_files(*config.notify, findings);
+  check_feature_files(config, findings);
 }
 
 }  // namespace holdfast

@@ -7,7 +7,6 @@
 #include <cerrno>
 #include <set>
 
-#include "appliance/base/notify_config.h"
 #include "forwarder/net/connect_hook.h"
 #include "forwarder/net/socket_set.h"
 #include "forwarder/settings/suggest.h"
@@ -80,11 +79,7 @@ void check_uplink_use(const Config& config, Findings& findings) {
     }
   };
   for (const TargetConfig& target : config.targets) check_list(target.uplinks, target.lines);
-  if (config.notify) check_list(config.notify->uplinks, config.notify->lines);
-  if (config.notify && !config.uplinks.empty() && !config.notify->lines.keys.contains("uplinks"))
-    findings.error(config.notify->lines, "uplinks",
-                   "is missing; list the uplinks that messages and heartbeats may use, like [\"" +
-                       config.uplinks.front().name + "\"]");
+  for (const FeatureUplinks& feature : config.feature_uplinks) check_list(feature.names, feature.lines);
   for (const UplinkConfig& uplink : config.uplinks) {
     if (uplink.name.empty() || used.contains(uplink.name)) continue;
     findings.warning(

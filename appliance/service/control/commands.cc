@@ -5,18 +5,17 @@
 #include <map>
 #include <numeric>
 
+#include "appliance/intake/closing_wait.h"
 #include "appliance/intake/public_identity.h"
+#include "appliance/intake/state/source_ids.h"
+#include "appliance/service/config/feature_registry.h"
 #include "appliance/service/control/alert_commands.h"
 #include "appliance/service/control/command_progress.h"
 #include "appliance/service/control/control_wire.h"
-#include "appliance/service/control/notifier.h"
 #include "appliance/service/control/record_queries.h"
 #include "appliance/service/control/refill_service.h"
 #include "appliance/service/control/rejections.h"
-#include "appliance/service/control/subject_watch.h"
 #include "appliance/service/control/uplink_commands.h"
-#include "appliance/intake/closing_wait.h"
-#include "appliance/intake/state/source_ids.h"
 #include "appliance/service/status/loss_store.h"
 #include "appliance/service/status/report_memo.h"
 #include "appliance/service/status/status_answer.h"
@@ -169,9 +168,12 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
   const ApplianceStatus status = premises.status();
   const bool has_incomplete_refill =
       arguments["write_settled"].flag() && premises.losses != nullptr && premises.losses->take_new("refill_incomplete");
-  Notifier* const notifier = premises.notifier;
-  if (const Json& succeeded = arguments["sync_succeeded"]; notifier != nullptr && succeeded.is_flag())
-    notifier->end_sync(status, succeeded.flag());
+  bool is_ending_sync = false;
+  for (const auto& feature : premises.features) {
+    if (const Json& succeeded = arguments["sync_succeeded"]; succeeded.is_flag())
+      feature->end_sync(status, succeeded.flag());
+    is_ending_sync = is_ending_sync || feature->is_ending_sync();
+  }
   Json dropped{Json::Fields()};
   Json unreadable{Json::Fields()};
   for (const TargetStatus& target : status.spool.targets) {
@@ -188,7 +190,7 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
                                             {"faults", faults_of_targets(status)},
                                             {"unreported_losses", unreported_losses(premises, status)},
                                             {"reporting", reports_in_progress(status)},
-                                            {"notifying", notifier != nullptr && notifier->is_ending_sync()},
+                                            {"ending_sync", is_ending_sync},
                                             {"sources", std::move(sources)},
                                             {"status", status_answer(status)}});
 }
@@ -327,44 +329,6 @@ Result<Json> target_kick(const Premises& premises, const Json& arguments) {
   return target_order<TargetOrder::kick>(premises, arguments);
 }
 
-template <CarryStep step>
-Result<Json> carry_step(const Premises& premises, const Json& arguments) {
-  if (premises.carry) return premises.carry(premises, step, arguments);
-  return invalid("no target has type = \"gateway\", so nothing can be carried; see docs/guides/fleet/carry.md");
-}
-
-Result<Json> refill_start(const Premises& premises, const Json& arguments) {
-  return premises.refills != nullptr ? premises.refills->start(arguments) : nothing_is_kept();
-}
-
-// With `delivered_since`, a hub tells from when on its devices had sent it those records.
-template <auto method>
-Result<Json> on_subjects(const Premises& premises, const Json& arguments) {
-  if (premises.subjects == nullptr)
-    return Error{ErrorKind::unavailable, "there is no list of subjects; check the state directory's permissions"};
-  return (premises.subjects->*method)(arguments);
-}
-
-Result<Json> refill_list(const Premises& premises, const Json& arguments) {
-  const ApplianceStatus status = premises.status();
-  const Json all = status_answer(status);
-  Json answer =
-      Json::Fields{{"refills", all["refills"].list()}, {"kept_since", all["kept_since"]}, {"kept", all["kept"]}};
-  const auto since = parse_time(arguments["delivered_since"].text());
-  const std::string& name = arguments["target"].text();
-  if (!since || std::ranges::count(status.spool.targets, name, &TargetStatus::name) == 0) return answer;
-  const Result<TargetNumber> target = premises.spool.target_number(name);
-  if (!target) return target.error();
-  const DeliveryStart start = premises.spool.delivered_since(*target, Nanoseconds(*since));
-  answer.set("arrived_since", format_time(start.arrived.count()));
-  return answer;
-}
-
-Result<Json> refill_cancel(const Premises& premises, const Json& arguments) {
-  if (premises.refills != nullptr) return premises.refills->cancel(arguments);
-  return Json(Json::Fields{{"refills", Json::List()}});
-}
-
 namespace rows {
 
 using enum CommandEffect;
@@ -475,37 +439,30 @@ constexpr Command kCommands[]{
      .arguments = {kUplink, {"amount", "spent", "SIZE", "Spent in this period, as the provider counts it"}}},
 
     {.name = "reload", .effect = changes, .form = Form::reloaded, .needs_service = true, .needs_spool = false},
-    {.name = "tail", .effect = decrypts, .form = Form::messages, .needs_service = true},
     {.name = "source catch-up", .effect = changes, .run = begin_catch_up, .needs_service = true},
     {"backlog", reads, backlog_of_targets, Form::backlog},
     {"progress", reads, progress_of_command},
-    {"subjects list", reads, on_subjects<&SubjectWatch::list>},
-    {"subjects forget", changes, on_subjects<&SubjectWatch::forget>},
-    {"refill start", changes, refill_start},
-    {"refill list", reads, refill_list},
-    {"refill cancel", changes, refill_cancel},
-    {"carry list", reads, carry_step<CarryStep::list>},
-    {"carry begin", changes, carry_step<CarryStep::begin>},
-    {"carry lookup", changes, carry_step<CarryStep::lookup>},
-    {"carry receipt", changes, carry_step<CarryStep::receipt>},
-    {"carry bundle", changes, carry_step<CarryStep::bundle>},
-    {"carry parts", changes, carry_step<CarryStep::parts>},
-    {"carry report", changes, carry_step<CarryStep::report>},
-    {"carry confirm", changes, carry_step<CarryStep::confirm>},
-    {.name = "carry store", .effect = changes, .needs_service = true, .needs_gateway = true},
 };
 
 }  // namespace rows
 }  // namespace
 
 std::span<const Command> command_table() {
-  return rows::kCommands;
+  static const std::vector<Command> table = [] {
+    std::vector<Command> all(std::begin(rows::kCommands), std::end(rows::kCommands));
+    for (const FeatureType& type : feature_types()) {
+      if (type.commands != nullptr) std::ranges::copy(type.commands(), std::back_inserter(all));
+    }
+    return all;
+  }();
+  return table;
 }
 
 const Command& find_command(std::string_view name) {
   static constexpr Command kNone{};
-  const auto* found = std::ranges::find(rows::kCommands, name, &Command::name);
-  return found == std::end(rows::kCommands) ? kNone : *found;
+  const std::span<const Command> table = command_table();
+  const auto found = std::ranges::find(table, name, &Command::name);
+  return found == table.end() ? kNone : *found;
 }
 
 std::string about(const Json& arguments) {

@@ -16,9 +16,10 @@
 #include <vector>
 
 #include "appliance/base/json.h"
-#include "appliance/service/config/config.h"
-#include "appliance/service/control/record_filter.h"
 #include "appliance/intake/router.h"
+#include "appliance/service/config/config.h"
+#include "appliance/service/control/feature.h"
+#include "appliance/service/control/record_filter.h"
 #include "appliance/service/status/appliance_status.h"
 #include "spool/spool.h"
 
@@ -29,16 +30,13 @@ namespace holdfast {
 enum class Right : std::uint8_t { read, change };
 
 class LossStore;
-class Notifier;
 class RefillService;
 class Rejections;
 class ReportMemo;
 class SentRecords;
-class SubjectWatch;
 class Uplinks;
 
 enum class TargetOrder : std::uint8_t { hold, resume, kick, hurry, report };
-enum class CarryStep : std::uint8_t { list, begin, lookup, receipt, bundle, parts, report, confirm };
 
 // Where a command is carried out.
 struct Premises {
@@ -48,8 +46,6 @@ struct Premises {
   std::function<ApplianceStatus()> status;
   std::function<Result<void>(const std::string& target, TargetOrder order)> order;
   Uplinks* uplinks = nullptr;
-  // Runs the commands that begin with "carry " (appliance/service/carry/carry_service.h).
-  std::function<Result<Json>(const Premises&, CarryStep step, const Json& arguments)> carry{};
   std::vector<std::shared_ptr<SentRecords>> sent{};  // of each target
   // As in SourceLoop, for the source at this index of `sources`. Never called for a listener.
   std::function<void(std::size_t source)> begin_catch_up{};
@@ -60,8 +56,7 @@ struct Premises {
   std::function<void(const ApplianceStatus&, Json& answer)> add_status_fields{};  // of a gateway
   ReportMemo* reports = nullptr;
   RefillService* refills = nullptr;
-  Notifier* notifier = nullptr;
-  SubjectWatch* subjects = nullptr;
+  std::span<const std::shared_ptr<Feature>> features{};
   std::span<const TargetConfig> targets{};
   std::function<void(const std::string& target, Nanoseconds time)> finish_within{};  // see Deliveries
 };
@@ -101,8 +96,11 @@ struct Command {
   const char* group = nullptr;      // the help of its group, in the group's first row
   const char *help = nullptr, *examples = "";  // null: the command line does not offer it from this row
   CommandArgument arguments[3]{};
+  // In place of `run`, with the features that outlast reloads. It neither waits for a reload nor delays one.
+  Result<Json> (*run_beside_reloads)(const Features&, const Json&) = nullptr;
 };
 
+// The rows of the core, and then those of the features.
 std::span<const Command> command_table();
 // A row without a name if there is no such command.
 const Command& find_command(std::string_view name);

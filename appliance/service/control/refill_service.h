@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "appliance/base/json.h"
-#include "appliance/service/status/appliance_status.h"
+#include "appliance/service/control/feature.h"
 #include "forwarder/refill.h"
 #include "spool/record_list.h"
 
@@ -27,10 +27,8 @@ struct KeptSearchPage {
   bool met_damage = false;          // records may be missing
 };
 
-class RefillService {
+class RefillService : public Feature {
  public:
-  virtual ~RefillService() = default;
-
   // The commands `refill start` and `refill cancel`.
   virtual Result<Json> start(const Json& arguments) = 0;
   virtual Result<Json> cancel(const Json& arguments) = 0;
@@ -43,8 +41,6 @@ class RefillService {
   virtual void on_work(std::function<void()> wake) = 0;
   // Whether a requeue for these targets would hide the record from a refill of another. It does not call the spool.
   virtual bool has_yet_to_read(const QuarantinedRecord& record, std::span<const TargetNumber> targets) const = 0;
-  // Never waits for the disk.
-  virtual void add_to_status(ApplianceStatus& status) const = 0;
 };
 
 inline Error nothing_is_kept() {

@@ -5,26 +5,18 @@
 #include <set>
 #include <string>
 
-#include "appliance/service/control/commands.h"
+#include "appliance/service/control/feature.h"
 #include "forwarder/delivery/state/carried_records.h"
 #include "forwarder/target.h"
 
 namespace holdfast {
 
-class StickService {
+class StickService : public Feature {
  public:
-  virtual ~StickService() = default;
-
-  // A command that begins with "carry ".
-  virtual Result<Json> run(const Premises& premises, CarryStep step, const Json& arguments) = 0;
   // Null unless the target sends bundles. This object must outlive the result.
   virtual std::shared_ptr<CarriedRecords> records_of(const std::string& target) = 0;
   // Lets a new target of that name share what is known about records that go in parts.
   virtual void share_transfers(const std::string& name, Target& target) const = 0;
-  // Call from one thread.
-  virtual void maintain() = 0;
-  // The alerts about sticks, and the records that are on their way in parts.
-  virtual void add_to_status(ApplianceStatus& status) = 0;
   // The targets with uplinks that await a stick's receipts. Never waits for the disk.
   virtual std::set<std::string> targets_on_sticks() = 0;
 };

@@ -1,7 +1,7 @@
 // The notifier's thread: it sends what the policy finds due, and saves the state. The callers' threads only take a lock
 // that is never held across a request or a write (N4).
 
-#include "appliance/service/control/notifier.h"
+#include "appliance/service/notify/notifier.h"
 
 #include <atomic>
 #include <mutex>
@@ -9,6 +9,8 @@
 
 #include "appliance/base/progress.h"
 #include "appliance/base/worker.h"
+#include "appliance/service/config/feature_registry.h"
+#include "appliance/service/custody.h"
 #include "appliance/service/notify/notify_alert.h"
 #include "appliance/service/notify/notify_link.h"
 
@@ -27,7 +29,7 @@ ClockReading read_clocks(const Clock& clock) {
 class ThreadedNotifier final : public Notifier {
  public:
   ThreadedNotifier(const Config& config, const NotifierContext& context)
-      : config_(config.notify),
+      : config_(*notify_settings(config)),
         site_(config.appliance.site),
         clock_(system_clock(config.appliance.trust_clock)),
         log_(context.log),
@@ -36,14 +38,18 @@ class ThreadedNotifier final : public Notifier {
     const bool is_gateway = config.takes_custody || context.uplinks == nullptr;
     if (context.state != nullptr) file_.emplace(*context.state, context.file, is_gateway);
     auto saved = file_ ? file_->load() : std::nullopt;
-    const Nanoseconds stop = saved ? timer_.resume(saved->at, config_->after) : Nanoseconds(0);
-    policy_.emplace(*config_, saved ? std::move(saved->state) : NotifyState(), stop);
+    const Nanoseconds stop = saved ? timer_.resume(saved->at, config_.after) : Nanoseconds(0);
+    policy_.emplace(config_, saved ? std::move(saved->state) : NotifyState(), stop);
   }
   ~ThreadedNotifier() override { (void)stop(Progress::now() + kSyncBound); }
   ThreadedNotifier(const ThreadedNotifier&) = delete;
   ThreadedNotifier& operator=(const ThreadedNotifier&) = delete;
 
-  void note(const std::vector<Alert>& alerts, const ApplianceStatus& status) override {
+  void use_log(Log& log) override { log_ = &log; }
+
+  void complete_status(ApplianceStatus& status) override { status.feature_faults = alerts(); }
+
+  void note_alerts(const std::vector<Alert>& alerts, const ApplianceStatus& status) override {
     const std::lock_guard lock(mutex_);
     is_in_service_ = true;
     update(alerts, status, Occasion::running);
@@ -104,29 +110,29 @@ class ThreadedNotifier final : public Notifier {
   std::optional<StepPause> step() {
     std::unique_lock lock(mutex_);
     if (is_stopping_) {
-      save(lock);
+      save_state(lock);
       return std::nullopt;
     }
     const std::uint64_t syncs = syncs_begun_;
     const Occasion occasion = syncs > syncs_ended_ ? Occasion::end_of_sync : Occasion::running;
     if (occasion == Occasion::running && !is_in_service_) return StepPause(kUntilWoken);
     const bool may_beat = std::exchange(sync_succeeded_, false) || occasion == Occasion::running;
-    if (policy_->needs_saving()) save(lock);
+    if (policy_->needs_saving()) save_state(lock);
     if (const std::optional<Notice> notice = policy_->due_message(occasion)) {
       const auto request = [&](const GoOn& go_on) {
-        return send_notification(*config_, compose_message(site_, *notice), go_on);
+        return send_notification(config_, compose_message(site_, *notice), go_on);
       };
       const auto result = send(lock, request);
       if (result) policy_->message_ended(*notice, result->failure, link_.was_metered());
       if (result && result->failure.text.empty() && log_ != nullptr)
         log_->info("notification sent", {{"alerts", notice->alerts.size()}});
-      if (policy_->needs_saving()) save(lock);
+      if (policy_->needs_saving()) save_state(lock);
     }
     if (may_beat && policy_->is_heartbeat_due(occasion)) {
-      const auto result = send(lock, [this](const GoOn& go_on) { return send_heartbeat(*config_, go_on); });
+      const auto result = send(lock, [this](const GoOn& go_on) { return send_heartbeat(config_, go_on); });
       if (result) policy_->heartbeat_ended(result->failure, link_.was_metered());
     }
-    if (policy_->needs_saving() || occasion == Occasion::end_of_sync) save(lock);
+    if (policy_->needs_saving() || occasion == Occasion::end_of_sync) save_state(lock);
     syncs_ended_ = syncs;
     return StepPause(kUntilWoken);
   }
@@ -142,7 +148,7 @@ class ThreadedNotifier final : public Notifier {
   }
 
   // After a failure, the state stays in memory, and only a restart may repeat a message.
-  void save(std::unique_lock<std::mutex>& lock) {
+  void save_state(std::unique_lock<std::mutex>& lock) {
     const SavedNotifyState saved{policy_->state(), timer_.reading()};
     policy_->note_saved();
     lock.unlock();
@@ -153,10 +159,10 @@ class ThreadedNotifier final : public Notifier {
     lock.lock();
   }
 
-  const std::shared_ptr<const NotifyConfig> config_;
+  const NotifyConfig config_;
   const std::string site_;
   const Clock& clock_;
-  Log* const log_;
+  Log* log_;
   NotifyLink link_;  // for the worker, like the next two
   std::optional<NotifyStateFile> file_;
   bool is_saved_ = true;
@@ -171,10 +177,19 @@ class ThreadedNotifier final : public Notifier {
   std::unique_ptr<Worker> worker_;  // does not change once is_stopping_ is set
 };
 
+Result<std::shared_ptr<Feature>> open_notifier(const FeatureContext& context) {
+  const Custody& custody = context.custody;
+  return std::shared_ptr<Feature>(make_notifier(context.config, {custody.state_files.get(), custody.uplinks.get()}));
+}
+
 }  // namespace
 
 std::unique_ptr<Notifier> make_notifier(const Config& config, const NotifierContext& context) {
-  return std::make_unique<ThreadedNotifier>(config, context);
+  return notify_settings(config) == nullptr ? nullptr : std::make_unique<ThreadedNotifier>(config, context);
+}
+
+FeatureType notify_feature() {
+  return {.read = read_notify, .check_environment = check_notify_files, .open = open_notifier};
 }
 
 }  // namespace holdfast

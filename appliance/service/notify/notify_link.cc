@@ -12,10 +12,11 @@ constexpr std::int64_t kNotifyRequestBytes = 3000;  // beside its connection
 
 }  // namespace
 
-NotifyLink::NotifyLink(const Config& config, const NotifierContext& context) : longest_wait_(config.notify->timeout) {
-  if (config.notify->uplinks.empty() || context.uplinks == nullptr || context.state == nullptr) return;
-  std::vector<Uplink*> uplinks(config.notify->uplinks.size());
-  std::ranges::transform(config.notify->uplinks, uplinks.begin(),
+NotifyLink::NotifyLink(const Config& config, const NotifierContext& context)
+    : longest_wait_(notify_settings(config)->timeout) {
+  if (notify_settings(config)->uplinks.empty() || context.uplinks == nullptr || context.state == nullptr) return;
+  std::vector<Uplink*> uplinks(notify_settings(config)->uplinks.size());
+  std::ranges::transform(notify_settings(config)->uplinks, uplinks.begin(),
                          [&](const std::string& name) { return context.uplinks->find(name); });
   std::erase(uplinks, nullptr);
   std::vector<std::string> interfaces;

@@ -7,7 +7,7 @@
 #include <memory>
 #include <optional>
 
-#include "appliance/service/control/notifier.h"
+#include "appliance/service/notify/notifier.h"
 #include "appliance/service/notify/notify_sender.h"
 
 namespace holdfast {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "appliance/base/notify_config.h"
+#include "appliance/service/notify/notify_settings.h"
 #include "appliance/service/notify/notify_state.h"
 
 namespace holdfast {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "appliance/base/notify_config.h"
+#include "appliance/service/notify/notify_settings.h"
 #include "appliance/service/notify/notify_url.h"
 #include "forwarder/clients/http/http_config.h"
 #include "forwarder/settings/file_keys.h"
@@ -70,16 +70,24 @@ void read_notify_keys(ConfigTable& in, NotifyConfig& config) {
 
 }  // namespace
 
-std::shared_ptr<const NotifyConfig> read_notify(ConfigTable& top) {
-  std::shared_ptr<NotifyConfig> config;
+void read_notify(ConfigTable& top, Config& config) {
   top.section("notify", false, [&](ConfigTable& in) {
-    config = std::make_shared<NotifyConfig>();
-    read_notify_keys(in, *config);
+    NotifyConfig notify;
+    read_notify_keys(in, notify);
+    if (top.lines().keys.contains("gateway") && !notify.uplinks.empty())
+      in.complain("uplinks", "does not apply to a gateway, which has no [[uplink]]; remove it");
+    if (!config.uplinks.empty() && !in.has("uplinks"))
+      in.complain("uplinks", "is missing; list the uplinks that messages and heartbeats may use, like [\"" +
+                                 config.uplinks.front().name + "\"]");
+    config.acts_after_sync = true;
+    config.feature_uplinks.push_back({notify.uplinks, notify.lines});
+    config.feature_settings.emplace_back(std::move(notify));
   });
-  return config;
 }
 
-void check_notify_files(const NotifyConfig& config, Findings& findings) {
+void check_notify_files(const Config& whole, Findings& findings) {
+  if (notify_settings(whole) == nullptr) return;
+  const NotifyConfig& config = *notify_settings(whole);
   const auto complain = [&](const std::string& key, const std::string& text) {
     findings.error(config.lines, key, text);
   };

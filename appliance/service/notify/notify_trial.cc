@@ -12,7 +12,7 @@ namespace holdfast {
 
 int try_notifications(const Config& config, const std::function<void(const std::string&)>& print) {
   (void)std::signal(SIGPIPE, SIG_IGN);
-  const NotifyConfig& notify = *config.notify;
+  const NotifyConfig& notify = *notify_settings(config);
   int code = kExitGood;
   const auto report = [&](const char* what, const SendResult& result) {
     const SendFailure& failure = result.failure;

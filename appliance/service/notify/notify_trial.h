@@ -8,7 +8,7 @@
 
 namespace holdfast {
 
-// `config.notify` is set. `print` gets whole lines that are safe for a terminal. Returns the exit code.
+// `config` has [notify]. `print` gets whole lines that are safe for a terminal. Returns the exit code.
 int try_notifications(const Config& config, const std::function<void(const std::string&)>& print);
 
 }  // namespace holdfast

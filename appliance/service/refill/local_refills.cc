@@ -77,7 +77,7 @@ class LocalRefills::OfTarget final : public TargetRefills {
       if (!refill.is_from_hub || refill.target != name_) continue;
       refill.is_followed = refill.id == id;
       is_known = is_known || refill.is_followed;
-      if (!refill.is_followed) HOLDFAST_TRY(owner_.stop(refill, RefillState::cancelled));
+      if (!refill.is_followed) HOLDFAST_TRY(owner_.end_as(refill, RefillState::cancelled));
     }
     if (order && !is_known) {
       refills.push_back({.id = id,
@@ -176,7 +176,7 @@ Result<void> LocalRefills::load() {
     refill.is_followed = false;
     refill.was_unconfigured = refill.was_unconfigured || is_unfinished(refill);
     // Copies that cannot be removed now stay queued like other records.
-    if (!stop(refill, RefillState::incomplete)) refill.state = RefillState::incomplete;
+    if (!end_as(refill, RefillState::incomplete)) refill.state = RefillState::incomplete;
   }
   hold_kept_records();
   HOLDFAST_TRY(file_.sync_loaded());
@@ -276,14 +276,14 @@ Result<Json> LocalRefills::cancel(const Json& arguments) {
   if (const auto found = std::ranges::find(refills, id, &StoredRefill::id); found != refills.end()) {
     if (found->is_from_hub && is_unfinished(*found))
       return Error{ErrorKind::invalid, "the hub has asked for this refill, and would ask again; cancel it at the hub"};
-    HOLDFAST_TRY(stop(*found, RefillState::cancelled));
+    HOLDFAST_TRY(end_as(*found, RefillState::cancelled));
     HOLDFAST_TRY(store(std::move(refills)));
   }
   return answer_for(id);
 }
 
 // The copies go first, so that a crash leaves none of a refill that has ended.
-Result<void> LocalRefills::stop(StoredRefill& refill, RefillState outcome) {
+Result<void> LocalRefills::end_as(StoredRefill& refill, RefillState outcome) {
   if (has_ended(refill.state)) return {};
   sender_.reset();
   if (refill.state == RefillState::sending) HOLDFAST_TRY(environment_.spool.discard_copies(refill.id));
@@ -361,7 +361,7 @@ Json LocalRefills::answer_for(RefillId id) const {
   return Json::Fields{{"id", refill_id_text(id)}, {"refills", json_list(found, refill_json)}};
 }
 
-void LocalRefills::add_to_status(ApplianceStatus& status) const {
+void LocalRefills::add_to_status(ApplianceStatus& status) {
   status.refills = list();
   const std::lock_guard lock(mutex_);
   if (!load_error_.empty())

@@ -40,7 +40,8 @@ class LocalRefills final : public RefillService {
   std::shared_ptr<TargetRefills> of_target(const std::string& name) override;
   void on_work(std::function<void()> wake) override;
   bool has_yet_to_read(const QuarantinedRecord& record, std::span<const TargetNumber> targets) const override;
-  void add_to_status(ApplianceStatus& status) const override;
+  // Never waits for the disk.
+  void add_to_status(ApplianceStatus& status) override;
 
  private:
   class OfTarget;
@@ -57,7 +58,7 @@ class LocalRefills final : public RefillService {
   std::vector<RefillStatus> list() const;
   Json answer_for(RefillId id) const;
   // These need `change_mutex_`.
-  Result<void> stop(StoredRefill& refill, RefillState outcome);
+  Result<void> end_as(StoredRefill& refill, RefillState outcome);
   Result<void> store(Refills changed);
   Result<void> store_progress(Refills changed);
   void hold_kept_records();

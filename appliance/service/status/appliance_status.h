@@ -85,8 +85,8 @@ struct ApplianceStatus {
   bool is_gateway = false;
   std::vector<Alert> gateway_alerts{};
   std::vector<Alert> silent_sources{};
-  std::vector<Alert> subject_alerts{};
-  std::vector<Alert> notify_alerts{};
+  std::vector<Alert> input_alerts{};    // of features, about what arrives
+  std::vector<Alert> feature_faults{};  // their own, which come last
   std::vector<RefillStatus> refills{};  // of this spool, oldest first
   std::uint64_t source_bytes = 0;       // of large files, not yet in the spool; read before `spool`
   std::uint64_t large_file_bytes = 0;   // the whole size of those that are not confirmed

@@ -235,7 +235,7 @@ std::vector<Alert> attentions(const ApplianceStatus& status) {
   look_at_disk(status, out);
   for (const SourceView& source : status.sources) look_at_source(source, status.spool, out);
   out.insert(out.end(), status.silent_sources.begin(), status.silent_sources.end());
-  out.insert(out.end(), status.subject_alerts.begin(), status.subject_alerts.end());
+  out.insert(out.end(), status.input_alerts.begin(), status.input_alerts.end());
   for (const TargetView& target : status.targets) add_target_alerts(status, target, out);
   out.insert(out.end(), status.saved_alerts.begin(), status.saved_alerts.end());
   out.insert(out.end(), status.gateway_alerts.begin(), status.gateway_alerts.end());
@@ -247,7 +247,7 @@ std::vector<Alert> attentions(const ApplianceStatus& status) {
   if (const auto alert = clock_alert(status.clock)) out.push_back(*alert);
   keep_through_reload(status, out);
   if (status.config_changed) out.push_back(config_changed_alert("holdfast reload"));
-  out.insert(out.end(), status.notify_alerts.begin(), status.notify_alerts.end());
+  out.insert(out.end(), status.feature_faults.begin(), status.feature_faults.end());
   add_starts(out, status.earlier_alerts, status.monotonic);
   return out;
 }

@@ -7,7 +7,7 @@
 #include <optional>
 #include <vector>
 
-#include "appliance/service/control/subject_watch.h"
+#include "appliance/service/subjects/subject_watch.h"
 
 namespace holdfast {
 

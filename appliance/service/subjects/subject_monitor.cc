@@ -4,10 +4,13 @@
 #include <mutex>
 #include <utility>
 
-#include "appliance/service/control/subject_watch.h"
+#include "appliance/service/config/feature_registry.h"
+#include "appliance/service/control/commands.h"
+#include "appliance/service/custody.h"
 #include "appliance/service/status/source_silences.h"
 #include "appliance/service/subjects/site_timeline.h"
 #include "appliance/service/subjects/subject_views.h"
+#include "appliance/service/subjects/subject_watch.h"
 #include "crypto/frame.h"
 #include "forwarder/clients/mqtt/typed_pattern.h"
 #include "spool/fs/state_file.h"
@@ -53,7 +56,7 @@ std::vector<std::string> relayed_patterns(const Config& config) {
 class SubjectMonitor final : public SubjectWatch {
  public:
   SubjectMonitor(const Config& config, FileSystem& state, Result<StateCipher> cipher, const Clock& clock)
-      : rules_(config.expectations),
+      : rules_(expectations_of(config)),
         relayed_patterns_(relayed_patterns(config)),
         is_hub_(config.takes_custody),
         state_(state),
@@ -150,6 +153,16 @@ class SubjectMonitor final : public SubjectWatch {
     return subject_alerts(list_);
   }
 
+  void add_to_status(ApplianceStatus& status) override { status.input_alerts = alerts(); }
+
+  void complete_status(ApplianceStatus& status) override {
+    if (status.sources.empty()) return;
+    note(status);
+    add_to_status(status);
+  }
+
+  void add_page_section(Html& page, std::size_t most_bytes) const override { page += page_section(most_bytes); }
+
   Html page_section(std::size_t most_bytes) const override {
     const std::lock_guard lock(mutex_);
     return subjects_section(list_, clock_.wall().since_1970, most_bytes);
@@ -183,7 +196,7 @@ class SubjectMonitor final : public SubjectWatch {
     return Json(Json::Fields{{"changed", removed}, {"still_expected", is_expected}});
   }
 
-  void save_if_due() override {
+  void tick() override {
     std::unique_lock lock(mutex_);
     const Nanoseconds now = clock_.monotonic();
     const bool is_due = now >= save_at_ || (has_new_verdict_ && now + kVerdictBurst >= verdict_debt_until_);
@@ -335,11 +348,37 @@ class SubjectMonitor final : public SubjectWatch {
   bool has_changed_ = false, has_new_verdict_ = false, has_further_silence_ = false;
 };
 
+Result<std::shared_ptr<Feature>> open_subjects(const FeatureContext& context) {
+  Custody& custody = context.custody;
+  if (!custody.state_files) return std::shared_ptr<Feature>();
+  const auto watch = open_subject_watch(context.config, context.spool_files, *custody.state_files, context.key,
+                                        system_clock(context.config.appliance.trust_clock));
+  custody.observers.push_back(watch);
+  return std::shared_ptr<Feature>(watch);
+}
+
+template <auto method>
+Result<Json> on_subjects(const Premises& premises, const Json& arguments) {
+  if (auto* watch = find_feature<SubjectWatch>(premises.features)) return (watch->*method)(arguments);
+  return Error{ErrorKind::unavailable, "there is no list of subjects; check the state directory's permissions"};
+}
+
+constexpr Command kSubjectCommands[] = {
+    {"subjects list", CommandEffect::reads, on_subjects<&SubjectWatch::list>},
+    {"subjects forget", CommandEffect::changes, on_subjects<&SubjectWatch::forget>},
+};
+
 }  // namespace
 
 std::shared_ptr<SubjectWatch> open_subject_watch(const Config& config, FileSystem& spool, FileSystem& state,
                                                  const SecretKey& key, const Clock& clock) {
   return std::make_shared<SubjectMonitor>(config, state, StateCipher::load(spool, key, "holdfast/1 subjects"), clock);
+}
+
+FeatureType subjects_feature() {
+  return {.read = read_expectations, .validate = check_expectations, .open = open_subjects, .commands = [] {
+            return std::span<const Command>(kSubjectCommands);
+          }};
 }
 
 }  // namespace holdfast

@@ -1,5 +1,7 @@
 // Gives each reader of `holdfast tail` a bounded queue, which the sources fill and its requests empty (RULES.md).
 
+#include "appliance/service/tail/tail_feed.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -9,7 +11,9 @@
 #include <mutex>
 #include <utility>
 
-#include "appliance/service/control/tail_service.h"
+#include "appliance/service/config/feature_registry.h"
+#include "appliance/service/control/commands.h"
+#include "appliance/service/custody.h"
 #include "appliance/service/tail/tail_message.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/record/subject.h"
@@ -45,8 +49,13 @@ struct TailReader {
   }
 };
 
-class TailFeed final : public TailService {
+class TailFeed final : public TailService, public std::enable_shared_from_this<TailFeed> {
  public:
+  void attach(const FeatureContext& context) override {
+    configure(context.custody.spool->site(), system_clock(context.config.appliance.trust_clock));
+    context.custody.observers.push_back(shared_from_this());
+  }
+
   void configure(const std::string& site, const Clock& clock) override {
     const std::lock_guard lock(mutex_);
     site_ = site;
@@ -133,10 +142,25 @@ class TailFeed final : public TailService {
   std::uint64_t next_id_ = static_cast<std::uint64_t>(system_clock().monotonic().count() / 1000);
 };
 
+Result<Json> answer_tail(const Features& features, const Json& arguments) {
+  return find_feature<TailService>(features)->answer(arguments);
+}
+
+constexpr Command kTailCommands[] = {{.name = "tail",
+                                      .effect = CommandEffect::decrypts,
+                                      .form = AnswerForm::messages,
+                                      .needs_service = true,
+                                      .run_beside_reloads = answer_tail}};
+
 }  // namespace
 
 std::shared_ptr<TailService> make_tail_service() {
   return std::make_shared<TailFeed>();
+}
+
+FeatureType tail_feature() {
+  return {.make_lasting = []() -> std::shared_ptr<Feature> { return make_tail_service(); },
+          .commands = [] { return std::span<const Command>(kTailCommands); }};
 }
 
 }  // namespace holdfast

@@ -397,7 +397,8 @@ Html page_footer(const PageInput& page) {
 }  // namespace
 
 std::string render_status_page(const ApplianceStatus& status, const HealthReport& report, const BacklogHistory& history,
-                               std::string_view query, const Html& gateway_sections, const BoundedHtml& subjects) {
+                               std::string_view query, const Html& gateway_sections,
+                               const BoundedHtml& feature_sections) {
   const PageInput page{status, report, history, query_value(query, "range="), query_value(query, "refresh=") != "off"};
   const std::string& site = status.configured_site.empty() ? status.site : status.configured_site;
   Html sections;
@@ -405,7 +406,7 @@ std::string render_status_page(const ApplianceStatus& status, const HealthReport
   const Html chart = history_section(page);
   sections += gateway_sections;
   const std::size_t used = sections.source().size() + chart.source().size();
-  if (subjects) sections += subjects(kMostSectionsBytes - std::min(used, kMostSectionsBytes));
+  if (feature_sections) sections += feature_sections(kMostSectionsBytes - std::min(used, kMostSectionsBytes));
   sections += chart;
   return page_document({fmt::format("{} · {} · holdfast", page_headline(report), site), site, status.version,
                         page.refresh ? kPageRefresh : std::chrono::seconds(0), sections, page_footer(page)});

@@ -14,6 +14,6 @@ namespace holdfast {
 // `query` is the URL's, without "?". It may hold `range=ID` and `refresh=off`; anything else is ignored.
 std::string render_status_page(const ApplianceStatus& status, const HealthReport& report, const BacklogHistory& history,
                                std::string_view query, const Html& gateway_sections = {},
-                               const BoundedHtml& subjects = {});
+                               const BoundedHtml& feature_sections = {});
 
 }  // namespace holdfast

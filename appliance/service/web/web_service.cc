@@ -28,10 +28,10 @@ class StatusServer final : public WebService {
       return render_metrics(sample->status, report_of(*sample)) +
              (more != nullptr ? more->metrics(sample->status) : "");
     };
-    content.page = [this, more, subjects = probe.subjects](std::string_view query) {
+    content.page = [this, more, features = probe.feature_sections](std::string_view query) {
       const auto sample = sampler_.latest();
       return render_status_page(sample->status, report_of(*sample), sample->history, query,
-                                more != nullptr ? more->page_sections(sample->status) : Html(), subjects);
+                                more != nullptr ? more->page_sections(sample->status) : Html(), features);
     };
     server_ = start_read_only_server(config.web, std::move(content), log);
   }

@@ -30,7 +30,7 @@ struct ServiceProbe {
   std::function<bool()> live;               // whether the loops run; never waits
   Activity* activity = nullptr;             // null: the status is sampled every second
   const WebExtension* extension = nullptr;
-  BoundedHtml subjects{};  // the page's section about them; may be empty
+  BoundedHtml feature_sections{};  // of the page; may be empty
 };
 
 class WebService {

@@ -233,7 +233,7 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
   if (options_.add_time && options_.body != HttpBody::raw && options_.body != HttpBody::lines)
     in.complain("add_time", R"(requires body = "raw" or "lines"; envelopes and points have a time already)", "body");
   if (options_.body == HttpBody::influx) {
-    options_.points = read_point_encoder(in, context.site);
+    options_.points = read_point_encoder_if_built(in, context.site);
   } else if (in.has("point")) {
     in.complain("point", "requires body = \"influx\"", "body");
   }

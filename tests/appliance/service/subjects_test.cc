@@ -6,9 +6,9 @@
 #include <random>
 
 #include "appliance/service/config/config_file.h"
-#include "appliance/service/control/subject_watch.h"
 #include "appliance/service/notify/notify_message.h"
 #include "appliance/service/subjects/subject_list.h"
+#include "appliance/service/subjects/subject_watch.h"
 #include "appliance/service/web/html.h"
 #include "forwarder/clients/mqtt/typed_pattern.h"
 #include "spool/fs/state_file.h"
@@ -33,7 +33,7 @@ class SubjectsTest : public testing::Test {
   void SetUp() override {
     ASSERT_TRUE(world.open() && world.close());
     world.forget();
-    config.expectations = {{{"tele.*.SENSOR"}, 15min}};
+    expectations = {{{"tele.*.SENSOR"}, 15min}};
     config.sources.emplace_back().name = status.sources.emplace_back().status.name = "in";
     source().state = SourceState::flowing;
     status.running = true;
@@ -43,7 +43,10 @@ class SubjectsTest : public testing::Test {
 
   SourceStatus& source() { return status.sources[0].status; }
   Nanoseconds wall() const { return clock.wall().since_1970; }
-  void start() { watch = open_subject_watch(config, world.fs, disk, world.key, clock); }
+  void start() {
+    config.feature_settings = {expectations};
+    watch = open_subject_watch(config, world.fs, disk, world.key, clock);
+  }
   void restart() {
     watch->save();
     start();
@@ -72,7 +75,7 @@ class SubjectsTest : public testing::Test {
         if (is_due && !dead.contains(number) && source().state == SourceState::flowing) accept(sensor_subject(number));
       }
       watch->note(status);
-      watch->save_if_due();
+      watch->tick();
       const std::vector<Alert> alerts = watch->alerts();
       has_alerted = has_alerted || !alerts.empty();
       policy.note(observe(alerts, status), kSubjectsTick, Occasion::running);
@@ -93,6 +96,7 @@ class SubjectsTest : public testing::Test {
   SimulatedFileSystem disk;
   Config config;
   ApplianceStatus status;
+  Expectations expectations;
   std::shared_ptr<SubjectWatch> watch;
   NotifyConfig notify;
   NotifyPolicy policy{notify, {}, 0s};
@@ -158,14 +162,14 @@ TEST_F(DeviceSubjects, RaisedLimit_EndsAnAlertOnlyIfTheSilenceIsShorter) {
   sensors = 0;
   hear(sensor_subject(1));
   run(3h);
-  config.expectations[0].every = 1h;
+  expectations[0].every = 1h;
   cut_power();
   EXPECT_NE(problem(), "");
-  config.expectations = {{{"tele.*.SENSOR"}, 4h}, {{"gauge"}, 1min}};
+  expectations = {{{"tele.*.SENSOR"}, 4h}, {{"gauge"}, 1min}};
   restart();
   EXPECT_EQ(problem(), "");
   run(50min);
-  config.expectations[1].every = 45min;
+  expectations[1].every = 45min;
   restart();
   EXPECT_EQ(problem(), "subject gauge has never been heard, and is expected every 45 min");
 }
@@ -210,13 +214,13 @@ TEST_F(DeviceSubjects, PageAndAlert_NameNoUnwatchedSubject_AndNoRelayedPath) {
   hear("hook.SECRET");
   EXPECT_EQ(watch->page_section(20'000).source(), "");
   config.sources[0].lines.keys["relay"] = 1;
-  config.expectations.push_back({{"bot.SECRET"}, 15min});
+  expectations.push_back({{"bot.SECRET"}, 15min});
   restart();
   hear("tele.SECRET.SENSOR");
   run(1h);
   EXPECT_EQ(problem(), "2 expected subjects are silent: (a relayed path), (a relayed path)");
   config.sources[0].lines.keys.clear();
-  config.expectations.pop_back();
+  expectations.pop_back();
   restart();
   const std::string page = watch->page_section(20'000).source();
   EXPECT_PRED_FORMAT2(testing::IsSubstring, "(a relayed path)", page);
@@ -276,12 +280,12 @@ TEST_F(DeviceSubjects, SilentSource_BlamesNoSubject) {
 }
 
 TEST_F(DeviceSubjects, PatternWithoutWildcards_IsExpectedFromTheStart_UntilItsRuleGoes) {
-  config.expectations.push_back({{"gauge"}, 1h});
+  expectations.push_back({{"gauge"}, 1h});
   restart();
   run(1h + 10s);
   EXPECT_EQ(problem(), "subject gauge has never been heard, and is expected every 1 h");
   EXPECT_TRUE((*watch->forget(Json::Fields{{"subject", "gauge"}}))["still_expected"].flag());
-  config.expectations.pop_back();
+  expectations.pop_back();
   restart();
   EXPECT_EQ(listed().size(), 40U);
 }
@@ -317,7 +321,7 @@ TEST_F(DeviceSubjects, NewWatchedSubject_SurvivesAPowerCutAtOnce) {
   hear("door.opened");
   run(1h);
   hear("tele.new.SENSOR");
-  watch->save_if_due();
+  watch->tick();
   cut_power();
   run(1h);
   EXPECT_PRED_FORMAT2(testing::IsSubstring, "tele.new.SENSOR", problem());
@@ -325,10 +329,10 @@ TEST_F(DeviceSubjects, NewWatchedSubject_SurvivesAPowerCutAtOnce) {
 
 TEST_F(DeviceSubjects, WithoutExpectations_OnlyTheFirstMessageIsSavedEarly) {
   sensors = 0;
-  config.expectations.clear();
+  expectations.clear();
   start();
   hear("door.opened");
-  watch->save_if_due();
+  watch->tick();
   cut_power();
   hear("door.closed");
   run(14min);
@@ -557,7 +561,7 @@ TEST_F(HubSubjects, MonthOfRebootsAndOutagesAtBothEnds_RaisesNoAlert) {
 }
 
 TEST_F(HubSubjects, PatternWithoutWildcards_IsExpectedFromAnySite) {
-  config.expectations.push_back({{"gauge"}, 1h});
+  expectations.push_back({{"gauge"}, 1h});
   restart();
   run(2h);
   EXPECT_PRED_FORMAT2(testing::IsSubstring, "subject gauge has never been heard", problem());

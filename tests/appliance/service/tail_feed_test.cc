@@ -1,7 +1,7 @@
 // The service's side of `holdfast tail`, on a simulated clock (appliance/service/tail/RULES.md).
 #include <gtest/gtest.h>
 
-#include "appliance/service/control/tail_service.h"
+#include "appliance/service/tail/tail_feed.h"
 #include "tests/support/sim/simulated_clock.h"
 
 namespace holdfast {

@@ -6,6 +6,8 @@
 
 #include "appliance/base/quoting.h"
 #include "appliance/cli/setup/init_config.h"
+#include "appliance/service/notify/notify_settings.h"
+#include "appliance/service/subjects/subject_watch.h"
 #include "forwarder/clients/mqtt/typed_pattern.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/base/ascii.h"
@@ -72,7 +74,8 @@ Result<Addition> add_expectation(const AddOptions& options, const ExistingConfig
                                  join_each(wanted->subjects, " or "), options.init.expect_every);
   addition.summary += "The status page, which has no login, names these subjects, except relayed paths.\n";
   addition.summary += limits_of_watch(existing.config, *wanted);
-  if (!existing.config.notify) addition.summary += "To get a message then, run `holdfast add --notify URL`.\n";
+  if (notify_settings(existing.config) == nullptr)
+    addition.summary += "To get a message then, run `holdfast add --notify URL`.\n";
 
   // The first entry that matches applies, so a narrower one goes before a wider one.
   const auto covers_some = [&](const Expectation& known) {
@@ -80,7 +83,7 @@ Result<Addition> add_expectation(const AddOptions& options, const ExistingConfig
       return std::ranges::any_of(wanted->subjects, [&](const std::string& one) { return pattern_covers(wide, one); });
     });
   };
-  const std::vector<Expectation>& known = existing.config.expectations;
+  const Expectations known = expectations_of(existing.config);
   const std::vector<const ConfigDocument::Section*> sections = document.sections("expect");
   const auto same = std::ranges::find(known, wanted->subjects, &Expectation::subjects);
   const auto wider = std::ranges::find_if(known, covers_some);

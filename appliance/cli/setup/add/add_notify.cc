@@ -4,10 +4,10 @@
 
 #include <algorithm>
 
-#include "appliance/base/notify_config.h"
 #include "appliance/cli/setup/add/existing_parts.h"
 #include "appliance/cli/setup/init_config.h"
 #include "appliance/cli/setup/init_notify.h"
+#include "appliance/service/notify/notify_settings.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -52,12 +52,12 @@ void add_notifications(const Config& config, ConfigDocument& document, Addition&
   if (planned.url.empty() && planned.heartbeat_url.empty()) return;
   choose_notify_file_names(addition.plan);
   NotifyKeys keys = notify_keys(planned);
-  std::vector<std::string> uplinks(config.notify ? 0 : config.uplinks.size());
+  std::vector<std::string> uplinks(notify_settings(config) != nullptr ? 0 : config.uplinks.size());
   for (std::size_t index = 0; index < uplinks.size(); ++index) uplinks[index] = config.uplinks[index].name;
   if (!uplinks.empty()) keys.emplace_back("uplinks", string_list(uplinks));
   addition.lines += notify_text(keys);
   const std::vector<const ConfigDocument::Section*> sections = document.sections("notify");
-  if (!config.notify) {
+  if (notify_settings(config) == nullptr) {
     document.append(notify_text(keys));
   } else if (sections.empty()) {
     if (addition.obstacle.empty()) addition.obstacle = "`notify` is not written as a [notify] section";

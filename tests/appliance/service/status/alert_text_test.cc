@@ -66,7 +66,7 @@ std::vector<Alert> device_samples() {
   SpoolStatus& spool = status.spool;
   status.config_changed = spool.slow_disk = spool.unsafe_file_system = spool.site_changed = true;
   status.clock.misdated = 25;
-  status.notify_alerts = {notify_failed_alert("message", "the server responded with HTTP 404", false)};
+  status.feature_faults = {notify_failed_alert("message", "the server responded with HTTP 404", false)};
   status.refills.push_back({.id = 1, .targets = {"archive"}, .state = RefillState::incomplete});
   spool.repaired_packs = 2;
   spool.relinked_names = 480;

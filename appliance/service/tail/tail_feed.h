@@ -1,4 +1,4 @@
-// What the core knows of `holdfast tail` (appliance/service/tail/RULES.md). One instance outlasts all reloads.
+// What `holdfast tail` reads from (RULES.md). One instance outlasts all reloads.
 //
 // Threads: any.
 #pragma once
@@ -8,10 +8,11 @@
 
 #include "appliance/base/json.h"
 #include "appliance/intake/intake_observer.h"
+#include "appliance/service/control/feature.h"
 
 namespace holdfast {
 
-class TailService : public IntakeObserver {
+class TailService : public Feature, public IntakeObserver {
  public:
   // Before the first message, and at each reload. `clock` outlives this object.
   virtual void configure(const std::string& site, const Clock& clock) = 0;
@@ -19,7 +20,6 @@ class TailService : public IntakeObserver {
   virtual Result<Json> answer(const Json& arguments) = 0;
 };
 
-// Defined by the feature "tail", or else in appliance/cli/absent_features.cc, where it returns null.
 std::shared_ptr<TailService> make_tail_service();
 
 }  // namespace holdfast

@@ -1,13 +1,12 @@
-// The [notify] section. The feature "notify" defines the functions, or else appliance/cli/absent_features.cc.
+// The [notify] section.
 #pragma once
 
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "forwarder/settings/config_table.h"
+#include "appliance/service/config/config.h"
 
 namespace holdfast {
 
@@ -34,7 +33,12 @@ struct NotifyConfig {
 };
 
 // Null if the file has no such section.
-std::shared_ptr<const NotifyConfig> read_notify(ConfigTable& top);
-void check_notify_files(const NotifyConfig& config, Findings& findings);
+inline const NotifyConfig* notify_settings(const Config& config) {
+  return find_settings<NotifyConfig>(config);
+}
+
+// For FeatureType.
+void read_notify(ConfigTable& top, Config& config);
+void check_notify_files(const Config& whole, Findings& findings);
 
 }  // namespace holdfast

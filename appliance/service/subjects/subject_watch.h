@@ -1,7 +1,6 @@
-// What the core needs of the feature "subjects" (appliance/service/subjects/RULES.md): when each subject was last
-// heard, and the alert for [[expect]].
+// When each subject was last heard, and the alert for [[expect]] (RULES.md).
 //
-// Threads: any. Only forget() and the two saves wait for the disk.
+// Threads: any. Only forget(), tick() and save() wait for the disk. The next save makes up for one that fails.
 #pragma once
 
 #include <cstdint>
@@ -13,13 +12,24 @@
 #include "appliance/base/json.h"
 #include "appliance/intake/intake_observer.h"
 #include "appliance/service/config/config.h"
-#include "appliance/service/status/appliance_status.h"
+#include "appliance/service/control/feature.h"
 
 namespace holdfast {
 
-class Html;
-
 inline constexpr const char* kSubjectsFile = "subjects.state";
+
+// An [[expect]]: each subject that matches must be heard this often.
+struct Expectation {
+  std::vector<std::string> subjects;
+  Nanoseconds every{0};
+};
+
+using Expectations = std::vector<Expectation>;
+
+Expectations expectations_of(const Config& config);
+// For FeatureType.
+void read_expectations(ConfigTable& top, Config& config);
+void check_expectations(const Config& config, Findings& findings);
 
 // What a hub knows from a site's latest report. Times are since 1970, by the site's clock, and zero if unknown.
 struct SiteReport {
@@ -30,7 +40,7 @@ struct SiteReport {
   bool operator==(const SiteReport&) const = default;
 };
 
-class SubjectWatch : public IntakeObserver {
+class SubjectWatch : public Feature, public IntakeObserver {
  public:
   // Call every few seconds while sources run.
   virtual void note(const ApplianceStatus& status) = 0;
@@ -42,13 +52,9 @@ class SubjectWatch : public IntakeObserver {
   // The commands `subjects list` and `subjects forget`.
   virtual Result<Json> list(const Json& arguments) const = 0;
   virtual Result<Json> forget(const Json& arguments) = 0;
-  // A failure is ignored, and the next save makes up for it.
-  virtual void save_if_due() = 0;
-  virtual void save() = 0;
 };
 
-// Reads its file in `state`, and the keys of the open spool in `spool`. `state` and `clock` outlive the result. Defined
-// by the feature, or else in appliance/cli/absent_features.cc, where it returns null.
+// Reads its file in `state`, and the keys of the open spool in `spool`. `state` and `clock` outlive the result.
 std::shared_ptr<SubjectWatch> open_subject_watch(const Config& config, FileSystem& spool, FileSystem& state,
                                                  const SecretKey& key, const Clock& clock);
 
