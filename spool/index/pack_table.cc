@@ -1,7 +1,5 @@
 #include "spool/index/pack_table.h"
 
-#include <algorithm>
-
 #include "spool/sqlite/each_row.h"
 
 namespace holdfast {

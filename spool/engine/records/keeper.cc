@@ -5,8 +5,101 @@
 
 #include "spool/engine/records/site_tags.h"
 #include "spool/pack/pack_builder.h"
+#include "spool/pack/pack_reader.h"
 
 namespace holdfast {
+
+void RemovedMembers::note(Sequence sequence, bool is_delivered) {
+  constexpr std::size_t kMostDirectories = 512;  // 2 MiB; beyond that, the index answers
+  Bits& bits = directories_[first_in_directory(sequence)];
+  bits.removed.set(sequence % kDirectorySequences);
+  if (is_delivered) bits.delivered.set(sequence % kDirectorySequences);
+  if (directories_.size() > kMostDirectories) directories_.erase(directories_.begin());
+}
+
+Result<RemovedMembers::Delivered> RemovedMembers::was_delivered(Sequence sequence) {
+  const auto noted = directories_.find(first_in_directory(sequence));
+  if (noted != directories_.end() && noted->second.removed.test(sequence % kDirectorySequences))
+    return noted->second.delivered.test(sequence % kDirectorySequences) ? Delivered::yes : Delivered::no;
+  const auto index = catalog_.lock_index();
+  const auto row = index->find(sequence);
+  if (!row) return row.error();
+  if (*row) return Delivered::no;
+  const auto fate = index->fate_of(sequence);
+  if (!fate) return fate.error();
+  if (*fate == RecordFate::delivered) return Delivered::yes;
+  // Above that sequence, `unknown` means that the record was requeued.
+  const bool is_forgotten = *fate == RecordFate::unknown && sequence <= index->fates_unknown_until();
+  const bool went_on = *fate == RecordFate::discarded && find_discard(sequence, std::nullopt);
+  return is_forgotten || went_on ? Delivered::unknown : Delivered::no;
+}
+
+std::optional<Sequence> RemovedMembers::find_discard(Sequence sequence, std::optional<TargetNumber> target) const {
+  const auto& all = reroutes_.all();
+  const auto found = std::ranges::find_if(all, [&](const auto& entry) {
+    return entry.to == TargetNumber{} && entry.from == target.value_or(entry.from) && sequence >= entry.first &&
+           sequence <= entry.last;
+  });
+  return found == all.end() ? std::nullopt : std::optional(found->first);
+}
+
+RecordStamp stamp_of(const OpenedBody& opened) {
+  const FrameHeader& header = opened.header;
+  RecordStamp stamp{
+      {header.sequence, header.accepted_wall_ns, header.clock_trusted}, header.boot, header.accepted_mono_ns};
+  if (const auto& provenance = opened.body.envelope.provenance) {
+    stamp.site = provenance->site;
+    stamp.at_site = provenance->accepted;
+  }
+  return stamp;
+}
+
+std::optional<Nanoseconds> trusted_local_time(const Storage& storage, const RecordStamp& stamp) {
+  WallTime accepted{Nanoseconds(stamp.local.wall_ns), stamp.local.clock_trusted};
+  if (accepted.trusted) return accepted.since_1970;
+  const RunTime at{stamp.boot, Nanoseconds(static_cast<std::int64_t>(stamp.mono_ns))};
+  const auto time = storage.times ? storage.times->true_time(at) : std::nullopt;
+  if (!time) return std::nullopt;
+  Envelope none;
+  correct_times(*time, accepted, none);
+  return accepted.since_1970;
+}
+
+std::optional<Nanoseconds> trusted_first_time(const Storage& storage, const RecordStamp& stamp) {
+  if (stamp.site.empty()) return trusted_local_time(storage, stamp);
+  return stamp.at_site.clock_trusted ? std::optional(Nanoseconds(stamp.at_site.wall_ns)) : std::nullopt;
+}
+
+Result<bool> walk_pack(const Storage& storage, const PackContent& content, const SequenceRange& range,
+                       const PackVisitor& visit) {
+  bool is_whole = content.lost.none();
+  const std::vector<ChunkHeader> headers = find_chunks(content);
+  for (std::size_t i = 0; i < headers.size() && headers[i].first_sequence <= range.last; ++i) {
+    if (i + 1 < headers.size() && headers[i + 1].first_sequence <= range.first) continue;
+    const auto chunk = open_chunk(content, headers[i].offset, storage.keyring).chunk;
+    is_whole = is_whole && chunk != nullptr;
+    for (std::size_t member = 0; chunk && member < chunk->size(); ++member) {
+      if (range.contains(chunk->sequence(member))) HOLDFAST_TRY(visit(*chunk, member));
+    }
+  }
+  return is_whole;
+}
+
+OpenedBody open_member(const Storage& storage, const DecodedChunk& chunk, std::size_t member) {
+  ChunkMember opened = chunk.member(member, storage.keyring.namer(), MemberDigests::none);
+  return {opened.header, std::move(opened.body)};
+}
+
+Result<std::optional<OpenedBody>> if_readable(Result<BodyOrReason> read) {
+  if (!read && is_spool_failure(read.error().kind)) return read.error();
+  OpenedBody* opened = read ? std::get_if<OpenedBody>(&*read) : nullptr;
+  return opened == nullptr ? std::nullopt : std::optional(std::move(*opened));
+}
+
+Result<std::optional<PackContent>> if_readable(Result<std::optional<PackContent>> read) {
+  if (!read && !is_spool_failure(read.error().kind)) return std::optional<PackContent>();
+  return read;
+}
 
 // Packs records, which come in order of sequence within each priority. Each thread has its own.
 class Keeper::Writer {

@@ -6,16 +6,67 @@
 // Threads: one at a time (see Upkeep); the caller holds neither the index nor the state.
 #pragma once
 
+#include <bitset>
+#include <functional>
+#include <map>
 #include <mutex>
 #include <set>
 
-#include "spool/engine/records/kept_content.h"
-#include "spool/engine/records/removed_members.h"
+#include "spool/engine/records/record_reader.h"
+#include "spool/engine/records/reroute_store.h"
 #include "spool/files/leaving_names.h"
 #include "spool/kept/delivery_marks.h"
 #include "spool/kept/kept_store.h"
 
 namespace holdfast {
+
+// Tells whether a member of a pack was delivered (R275). The index forgets scattered drops, so the removals of this run
+// are also noted here, until their packs are gone. Threads: one at a time (see Upkeep).
+class RemovedMembers {
+ public:
+  RemovedMembers(Catalog& catalog, const RerouteStore& reroutes) : catalog_(catalog), reroutes_(reroutes) {}
+
+  void note(Sequence sequence, bool is_delivered);
+  void forget(Sequence directory) { directories_.erase(directory); }
+
+  enum class Delivered : std::uint8_t { no, yes, unknown };
+  Result<Delivered> was_delivered(Sequence sequence);
+  // Whether an operator may have discarded the record for that target, or for any, while it waited for another.
+  // Returns the first record of that discard.
+  std::optional<Sequence> find_discard(Sequence sequence, std::optional<TargetNumber> target) const;
+
+ private:
+  struct Bits {
+    std::bitset<kDirectorySequences> removed, delivered;
+  };
+
+  Catalog& catalog_;
+  const RerouteStore& reroutes_;
+  std::map<Sequence, Bits> directories_;
+};
+
+// Keeping and reading share a record's trusted time, and the walk through a pack. Threads: any.
+
+// It points into `opened`.
+RecordStamp stamp_of(const OpenedBody& opened);
+// When this spool accepted the record, and when its first site did. Empty if no trusted clock tells.
+std::optional<Nanoseconds> trusted_local_time(const Storage& storage, const RecordStamp& stamp);
+std::optional<Nanoseconds> trusted_first_time(const Storage& storage, const RecordStamp& stamp);
+
+struct SequenceRange {
+  Sequence first = 0, last = UINT64_MAX;
+  bool contains(Sequence sequence) const { return sequence >= first && sequence <= last; }
+};
+
+// Visits the members in `range`, which the visitor may shorten. False: some of them may be unreadable.
+using PackVisitor = std::function<Result<void>(const DecodedChunk&, std::size_t member)>;
+Result<bool> walk_pack(const Storage& storage, const PackContent& content, const SequenceRange& range,
+                       const PackVisitor& visit);
+OpenedBody open_member(const Storage& storage, const DecodedChunk& chunk, std::size_t member);
+
+// Both are empty if the content is missing or damaged. Errors are those of is_spool_failure().
+Result<std::optional<OpenedBody>> if_readable(Result<BodyOrReason> read);
+Result<std::optional<PackContent>> if_readable(Result<std::optional<PackContent>> read);
 
 class Keeper {
  public:

@@ -1,7 +1,11 @@
 #include "spool/engine/state/catalog.h"
 
+#include <algorithm>
+
 namespace holdfast {
 namespace {
+
+constexpr std::size_t kMaxCachedChunks = 64, kMaxCachedChunkBytes = std::size_t{2} << 20;
 
 Sequence oldest_in_journal(const StateLock& state) {
   const auto& segments = state->custody.records().segments();
@@ -16,6 +20,103 @@ void count_taken_copies(const StateLock& state, IndexChange& change) {
 }
 
 }  // namespace
+
+bool DueCache::Range::covers(Sequence sequence) const {
+  return sequence > after && (complete || (!rows.empty() && sequence <= rows.back().sequence));
+}
+
+bool DueCache::Range::holds(Sequence sequence) const {
+  return sequence > after && std::ranges::binary_search(rows, sequence, {}, &DueRow::sequence);
+}
+
+// Records usually leave behind the reader, which then loses nothing that it still needs.
+void DueCache::Range::drop_through(Sequence sequence) {
+  if (holds(sequence)) after = sequence;
+}
+
+std::optional<std::span<const DueRow>> DueCache::find(TargetNumber target, Priority priority, Sequence after,
+                                                      std::size_t limit) const {
+  const auto found = ranges_.find({target, priority});
+  if (found == ranges_.end() || after < found->second.after) return std::nullopt;
+  const Range& range = found->second;
+  const std::span rest(std::ranges::upper_bound(range.rows, after, {}, &DueRow::sequence), range.rows.end());
+  if (rest.size() < limit && !range.complete) return std::nullopt;
+  return rest.first(std::min(limit, rest.size()));
+}
+
+void DueCache::store(TargetNumber target, Priority priority, Sequence after, std::size_t limit,
+                     std::vector<DueRow> rows) {
+  const bool complete = rows.size() < limit;
+  ranges_[{target, priority}] = {after, std::move(rows), complete};
+}
+
+void DueCache::invalidate(const IndexChange& change) {
+  std::erase_if(ranges_, [&](const auto& entry) {
+    const Range& range = entry.second;
+    return std::ranges::any_of(change.filed, [&](const IndexedRecord& record) {
+      const auto [target, priority] = entry.first;
+      const bool belongs = record.priority == priority && std::ranges::count(record.waiting, target) > 0;
+      return belongs ? range.covers(record.sequence) : range.holds(record.sequence);
+    });
+  });
+  for (auto& [key, range] : ranges_) {
+    if (range.rows.empty()) continue;
+    for (const auto& [target, sequence] : change.settled) {
+      if (target == key.first) range.drop_through(sequence);
+    }
+    // From the highest down, so that the others usually need no search.
+    for (auto left = change.left.rbegin(); left != change.left.rend(); ++left) range.drop_through(*left);
+    for (const Sequence sequence : change.entombed) range.drop_through(sequence);
+  }
+}
+
+OpenChunk::OpenChunk(std::uint64_t pack_id, std::shared_ptr<const DecodedChunk> decoded)
+    : key(pack_id, decoded->header().offset), records(std::move(decoded)) {}
+
+const std::vector<RecordId>& OpenChunk::ids(const Namer& namer) const {
+  std::call_once(has_ids_, [&] {
+    ids_.resize(records->size());
+    for (std::size_t member = 0; member < ids_.size(); ++member) ids_[member] = records->id(member, namer);
+  });
+  return ids_;
+}
+
+bool OpenChunk::has_member(const RecordId& id, const Namer& namer) const {
+  return std::ranges::count(ids(namer), id) > 0;
+}
+
+SharedChunk ChunkCache::find(const ChunkKey& key) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = std::ranges::find(chunks_, key, &OpenChunk::key);
+  return found == chunks_.end() ? nullptr : *found;
+}
+
+SharedChunk ChunkCache::find(std::uint64_t pack_id, const RecordId& member, const Namer& namer) const {
+  const std::lock_guard lock(mutex_);
+  for (const SharedChunk& chunk : chunks_) {
+    if (chunk->key.first == pack_id && chunk->has_member(member, namer)) return chunk;
+  }
+  return nullptr;
+}
+
+void ChunkCache::add(const SharedChunk& chunk) {
+  const std::lock_guard lock(mutex_);
+  std::erase_if(chunks_, [&](const SharedChunk& other) {
+    return other->records->sequence(other->records->size() - 1) < chunk->records->sequence(0);
+  });
+  std::size_t bytes = chunk->records->memory_bytes();
+  for (const SharedChunk& other : chunks_) bytes += other->records->memory_bytes();
+  while (!chunks_.empty() && (chunks_.size() >= kMaxCachedChunks || bytes > kMaxCachedChunkBytes)) {
+    bytes -= chunks_.front()->records->memory_bytes();
+    chunks_.erase(chunks_.begin());
+  }
+  chunks_.push_back(chunk);
+}
+
+void ChunkCache::clear() {
+  const std::lock_guard lock(mutex_);
+  chunks_.clear();
+}
 
 Result<void> Catalog::apply(IndexChange& change, Durability durability,
                             const std::function<void(const StateLock&)>& in_memory) {

@@ -5,20 +5,98 @@
 #include <atomic>
 #include <deque>
 #include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <span>
 #include <tuple>
+#include <utility>
+#include <vector>
 
 #include "spool/base/fair_mutex.h"
 #include "spool/base/guarded.h"
-#include "spool/engine/state/chunk_cache.h"
-#include "spool/engine/state/due_cache.h"
 #include "spool/engine/state/lag.h"
 #include "spool/engine/state/pressure_gauge.h"
 #include "spool/engine/state/told_floors.h"
 #include "spool/engine/state/unwritten.h"
+#include "spool/files/pack_files.h"
+#include "spool/index/index.h"
+#include "spool/pack/chunk_records.h"
 
 namespace holdfast {
 
 inline constexpr std::size_t kPage = 1024;  // rows of one change, or one look: bounds how long the index is busy
+
+// Index rows that were read ahead for each target and priority. With them, a drain continues while the index is locked
+// for a sync or a checkpoint. The cache returns only what the index would return (R102).
+// Threads: the spool holds its state lock. For store() and invalidate() it holds the index lock too.
+class DueCache {
+ public:
+  // About 25 ms of a fast drain, and 128 KiB.
+  static constexpr std::size_t kReadAhead = 2048;
+
+  // The result of Index::due for the same arguments, if it is known. Valid until the next change of the cache.
+  std::optional<std::span<const DueRow>> find(TargetNumber target, Priority priority, Sequence after,
+                                              std::size_t limit) const;
+  // `rows` is the result of Index::due for the same arguments.
+  void store(TargetNumber target, Priority priority, Sequence after, std::size_t limit, std::vector<DueRow> rows);
+  // Call for every change that the index has applied.
+  void invalidate(const IndexChange& change);
+
+ private:
+  struct Range {
+    Sequence after = 0;  // the rows above this sequence are current
+    std::vector<DueRow> rows;
+    bool complete = false;  // the index has no further rows
+
+    bool covers(Sequence sequence) const;  // a row of this sequence would be in it
+    bool holds(Sequence sequence) const;
+    void drop_through(Sequence sequence);
+  };
+
+  std::map<std::pair<TargetNumber, Priority>, Range> ranges_;
+};
+
+using ChunkKey = std::pair<std::uint64_t, std::uint32_t>;  // the pack's id and the chunk's offset
+
+inline ChunkKey chunk_key(const PackPosition& position) {
+  return {position.pack_id, position.offset};
+}
+
+class OpenChunk {
+ public:
+  OpenChunk(std::uint64_t pack_id, std::shared_ptr<const DecodedChunk> decoded);
+
+  // Of each member. The first call computes them, because only a search by id needs them all.
+  const std::vector<RecordId>& ids(const Namer& namer) const;
+  bool has_member(const RecordId& id, const Namer& namer) const;
+
+  const ChunkKey key;
+  const std::shared_ptr<const DecodedChunk> records;
+
+ private:
+  mutable std::once_flag has_ids_;
+  mutable std::vector<RecordId> ids_;
+};
+using SharedChunk = std::shared_ptr<const OpenChunk>;
+
+// What is kept of chunks that were decrypted. A pack never changes and its id is never reused, so no entry can become
+// wrong. Threads: any.
+//
+// The chunk at which one reader stands. It holds several only while their sequences interleave, as those of different
+// routes and priorities do.
+class ChunkCache {
+ public:
+  SharedChunk find(const ChunkKey& key) const;
+  SharedChunk find(std::uint64_t pack_id, const RecordId& member, const Namer& namer) const;
+  void add(const SharedChunk& chunk);
+  void clear();
+
+ private:
+  mutable std::mutex mutex_;
+  std::vector<SharedChunk> chunks_;  // in the order added
+};
 
 struct MemoryState {
   MemoryState(const Clock& clock_in, SpoolOptions options_in, Manifest saved)

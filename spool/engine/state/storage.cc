@@ -5,9 +5,13 @@
 #include <algorithm>
 
 #include "spool/engine/state/lost_segments.h"
-#include "spool/engine/state/manifest_choice.h"
 #include "spool/files/older_files.h"
+#include "spool/files/record_files.h"
+#include "spool/format/inventory.h"
+#include "spool/format/keyring.h"
 #include "spool/fs/reserve.h"
+#include "spool/journal/batch.h"
+#include "spool/journal/segment_file.h"
 #include "spool/journal/unread_starts.h"
 #include "spool/kept/kept_store.h"
 #include "spool/sizing.h"
@@ -18,6 +22,125 @@ namespace {
 
 constexpr std::uint32_t kSegments = 4;
 constexpr std::uint32_t kNotForOthers = 0077;
+
+// Beyond this, a pack may be counted twice, or be rewritten only when its damage is found again.
+constexpr std::size_t kMaxRememberedPacks = 4096;
+// The status keeps only its first notices, and must have space for a later loss.
+constexpr std::size_t kMaxRepairNotices = 8;
+
+std::array<std::uint8_t, 16> random_uuid() {
+  const SecretKey random = SecretKey::random();
+  std::array<std::uint8_t, 16> uuid{};
+  std::copy_n(random.bytes().begin(), uuid.size(), uuid.begin());
+  return uuid;
+}
+
+// Empty if none of them exists.
+Result<std::string> first_existing_name(FileSystem& fs, std::initializer_list<const char*> names) {
+  for (const char* name : names) {
+    const auto info = fs.inspect(name);
+    if (info) return std::string(name);
+    if (info.error().kind != ErrorKind::not_found) return info.error();
+  }
+  return std::string();
+}
+
+struct KeyedManifest {
+  LoadedManifest loaded;
+  Keyring keyring;
+  bool is_from_spare = false;
+  bool follows_lost_spool = false;  // (R260)
+};
+
+Result<KeyedManifest> unlock_manifest(LoadedManifest loaded, const SecretKey& key) {
+  auto opened = Keyring::open(loaded.manifest, key);
+  if (!opened) return opened.error();
+  if (!manifest_is_signed(loaded.manifest, opened->namer()))
+    return Error{ErrorKind::invalid, "manifest authentication failed: it was altered without the key"};
+  return KeyedManifest{std::move(loaded), std::move(*opened)};
+}
+
+// With another spool's keys, every file would look damaged and the journal would look free.
+Result<void> check_keys_fit_files(FileSystem& fs, const Namer& namer) {
+  const auto starts = read_segment_starts(fs);
+  if (!starts) return starts.error();
+  Bytes slot;
+  const bool has_inventory = read_range(fs, kInventoryPath, 0, kInventorySlotBytes, slot).ok();
+  if (has_inventory && decode_inventory(slot, namer)) return {};
+  bool has_other_keys = has_inventory && as_text(slot).starts_with("HFI1");
+  for (const SegmentStart& start : *starts) {
+    if (read_batch_header(start.block, namer)) return {};
+    if (as_text(start.block).starts_with("HFB1")) has_other_keys = true;
+  }
+  if (has_other_keys) return Error{ErrorKind::invalid, "it belongs to another spool"};
+  return {};
+}
+
+Result<KeyedManifest> manifest_from_spare(FileSystem& fs, const SpareManifest& spare, const SecretKey& key) {
+  const std::optional<Manifest>& copy = spare.manifest();
+  if (!copy) return Error{ErrorKind::not_found, "it is missing or damaged"};
+  auto keyed = unlock_manifest({*copy}, key);
+  if (!keyed) return keyed;
+  HOLDFAST_TRY(check_keys_fit_files(fs, keyed->keyring.namer()));
+  skip_unsaved_runs(keyed->loaded.manifest);
+  keyed->is_from_spare = true;
+  return keyed;
+}
+
+KeyedManifest new_manifest(const std::string& site, const SecretKey& key, bool follows_lost_spool) {
+  Manifest first;
+  first.uuid = random_uuid();
+  first.site = site;
+  first.sequence_floor = 1;
+  Keyring keyring = Keyring::make(first, key);
+  return {.loaded = {std::move(first)}, .keyring = std::move(keyring), .follows_lost_spool = follows_lost_spool};
+}
+
+// Only the spool's own. Errors: as load_manifest(), and `invalid` for a wrong key.
+Result<KeyedManifest> existing_manifest(FileSystem& fs, const SecretKey& key) {
+  auto loaded = load_manifest(fs);
+  if (!loaded) return loaded.error();
+  return unlock_manifest(*std::move(loaded), key);
+}
+
+// Chooses the manifest with which a run begins: the spool's own, the spare copy (R259), or a new one. It saves nothing.
+// Threads: one, under the spool's lock.
+Result<KeyedManifest> choose_manifest(FileSystem& fs, const SpareManifest& spare, const std::string& site,
+                                      const SecretKey& key) {
+  auto own = existing_manifest(fs, key);
+  if (own) return own;
+  const bool are_missing = own.error().kind == ErrorKind::not_found;
+  const bool are_damaged = own.error().kind == ErrorKind::corrupt && !stored_site(fs);
+  if (!are_missing && !are_damaged) return own;
+  const auto used = first_existing_name(fs, {"journal", "index.sqlite3", "records", "quarantine"});
+  if (!used) return used.error();
+  const bool held_records =
+      spare.state() == SpareManifest::State::in_use || spare.state() == SpareManifest::State::lost;
+  auto restored = manifest_from_spare(fs, spare, key);
+  if (!restored && (restored.error().kind == ErrorKind::io || restored.error().kind == ErrorKind::unavailable))
+    return restored;
+
+  // Keys are never made again while records exist (R3).
+  if (are_missing && used->empty()) {
+    // An operator who has replaced the key as well has started again on purpose.
+    if (!restored) return new_manifest(site, key, held_records && !spare.manifest());
+    // Another site means a clone, which must not share the keys.
+    const bool is_same_site = site.empty() || site == current_site(restored->loaded.manifest);
+    if (!held_records || !is_same_site) return new_manifest(site, key, false);
+  }
+  if (!restored) {
+    const std::string problem =
+        are_missing ? fmt::format("both copies of the manifest are missing, but {} exists", *used) : own.error().text;
+    return Error{are_missing ? ErrorKind::invalid : ErrorKind::corrupt,
+                 fmt::format("{}, and {} cannot be used ({}); restore a manifest from lost+found or a backup, or move "
+                             "the spool away to start without its records",
+                             problem, kSpareManifestFile, restored.error().text)};
+  }
+  restored->follows_lost_spool = held_records && *used != "journal" && *used != "index.sqlite3";
+  // A gateway then counts the backlog that it last heard of as gone.
+  if (restored->follows_lost_spool) restored->loaded.manifest.uuid = random_uuid();
+  return restored;
+}
 
 Result<void> check_directory(FileSystem& fs) {
   auto root = fs.inspect("");
@@ -70,6 +193,44 @@ Result<void> count_lost_spool(Catalog& catalog, Sequence first_sequence) {
 }
 
 }  // namespace
+
+bool PackRepairs::is_new(const PackKey& pack) {
+  const std::lock_guard lock(mutex_);
+  if (counted_.size() >= kMaxRememberedPacks) counted_.clear();
+  return counted_.insert(pack).second;
+}
+
+void PackRepairs::report(const std::string& text) {
+  const std::lock_guard lock(mutex_);
+  if (reported_.size() < kMaxRepairNotices && reported_.insert(text).second) life_.notice(text);
+}
+
+void PackRepairs::note_beyond_repair(const PackKey& pack) {
+  if (is_new(pack)) request_rewrite(pack);
+}
+
+void PackRepairs::note_repaired(const PackKey& pack) {
+  if (!is_new(pack)) return;
+  ++repaired_packs_;
+  report("a damaged pack in " + record_directory(pack.directory) + " was repaired; check the disk");
+  request_rewrite(pack);
+}
+
+void PackRepairs::note_relinked(Sequence directory) {
+  ++relinked_names_;
+  report("missing names in " + record_directory(directory) + " were linked again");
+}
+
+void PackRepairs::request_rewrite(const PackKey& pack) {
+  const std::lock_guard lock(mutex_);
+  if (to_rewrite_.size() < kMaxRememberedPacks) to_rewrite_.insert(pack);
+}
+
+std::optional<PackKey> PackRepairs::take_rewrite() {
+  const std::lock_guard lock(mutex_);
+  if (to_rewrite_.empty()) return std::nullopt;
+  return to_rewrite_.extract(to_rewrite_.begin()).value();
+}
 
 std::string era_of_run(std::uint32_t run) {
   return fmt::format("since boot {}", run);

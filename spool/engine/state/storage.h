@@ -4,17 +4,20 @@
 
 #include <atomic>
 #include <memory>
+#include <mutex>
+#include <optional>
+#include <set>
 #include <string>
 
 #include "spool/engine/state/catalog.h"
 #include "spool/engine/state/frame_reader.h"
 #include "spool/engine/state/life.h"
-#include "spool/engine/state/pack_repairs.h"
 #include "spool/engine/state/spare_manifest.h"
 #include "spool/engine/state/stream_places.h"
 #include "spool/files/file_lot.h"
 #include "spool/format/sealer.h"
 #include "spool/format/site_history.h"
+#include "spool/index/indexed_pack.h"
 #include "spool/journal/journal.h"
 #include "spool/kept/drop_notes.h"
 #include "spool/record_time.h"
@@ -24,6 +27,33 @@ namespace holdfast {
 inline constexpr std::uint64_t kFloorStep = 1ull << 32;  // how far the sequence floor is raised at once
 // How often it is written down what a data key has sealed, until it is worn; a life that was cut counts one step more.
 inline constexpr std::uint64_t kDataKeySteps = 64;
+
+// The damage that readers have found in packs: counted, reported, and queued for a rewrite (R204). Threads: any.
+class PackRepairs {
+ public:
+  explicit PackRepairs(Life& life) : life_(life) {}
+
+  // Parity or the journal has made up for damage. Counts and queues each pack once.
+  void note_repaired(const PackKey& pack);
+  void note_beyond_repair(const PackKey& pack);  // it is not counted from now on
+  void note_relinked(Sequence directory);
+  void report(const std::string& text);  // a notice, unless there have been many about packs
+
+  void request_rewrite(const PackKey& pack);
+  std::optional<PackKey> take_rewrite();
+
+  std::uint64_t repaired_packs() const { return repaired_packs_; }
+  std::uint64_t relinked_names() const { return relinked_names_; }
+
+ private:
+  bool is_new(const PackKey& pack);
+
+  Life& life_;
+  std::mutex mutex_;
+  std::set<PackKey> counted_, to_rewrite_;
+  std::set<std::string> reported_;
+  std::atomic<std::uint64_t> repaired_packs_{0}, relinked_names_{0};
+};
 
 struct CommitBuffers {
   CommitBuffers(RecordFiles& files, bool whole_sync) : direct(files, whole_sync) {}

@@ -5,8 +5,8 @@
 
 #include <random>
 
-#include "spool/engine/maintenance/age_marks.h"
-#include "spool/engine/maintenance/eviction_budget.h"
+#include "spool/engine/maintenance/eviction.h"
+#include "spool/engine/maintenance/expiry.h"
 #include "tests/support/seed.h"
 #include "tests/support/sim/spool_world.h"
 #include "tests/support/sim/sweep.h"

@@ -8,7 +8,7 @@
 
 #include "spool/base/check.h"
 #include "spool/journal/journal.h"
-#include "spool/journal/segment_reader.h"
+#include "spool/journal/segment_search.h"
 #include "tests/support/sim/faulty_file_system.h"
 #include "tests/support/sim/simulated_file_system.h"
 
