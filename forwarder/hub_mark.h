@@ -3,7 +3,11 @@
 // (appliance/gateway/balance/RULES.md).
 #pragma once
 
+#include <array>
 #include <cstdint>
+
+#include "crypto/bytes.h"
+#include "spool/columns/varint.h"
 
 namespace holdfast {
 
@@ -20,5 +24,32 @@ struct HubMark {
   bool is_of_same_run(const HubMark& other) const { return hub == other.hub && run == other.run; }
   bool operator==(const HubMark&) const = default;
 };
+
+inline constexpr std::uint64_t kLargestTotal = std::uint64_t{1} << 48;  // keeps sums over a fleet in range
+
+void write_fixed(VarintWriter& out, auto value) {
+  std::array<std::uint8_t, sizeof value> bytes{};
+  store_le(bytes.data(), value);
+  out.raw(bytes);
+}
+
+template <typename Number>
+Number read_fixed(VarintReader& in) {
+  const ByteView bytes = in.raw(sizeof(Number));
+  return in.good() ? load_le<Number>(bytes.data()) : Number{0};
+}
+
+// A hub's mark as receipts, reports and state files have it (forwarder/bundle/FORMAT.md). Pure.
+inline void write_mark(const HubMark& mark, VarintWriter& out) {
+  write_fixed(out, mark.hub);
+  write_fixed(out, mark.run);
+  out.number(mark.position);
+  out.number(mark.records);
+}
+
+inline HubMark read_mark(VarintReader& in) {
+  return {read_fixed<std::uint32_t>(in), read_fixed<std::uint16_t>(in), in.number(kLargestTotal),
+          in.number(kLargestTotal)};
+}
 
 }  // namespace holdfast

@@ -13,16 +13,52 @@
 
 #include "forwarder/certified_target.h"
 #include "forwarder/code.h"
+#include "forwarder/outcome.h"
 #include "forwarder/settings/config_table.h"
 #include "forwarder/target.h"
-#include "forwarder/target_preview.h"
+#include "spool/record/envelope.h"
 
 namespace holdfast {
+
+class HasTables;
+class PointKeys;
+class SourceTime;
+class TargetFactory;
+class TargetStateStore;
 
 // For CertifiedTarget::deadline: how far a connect may overrun its limit.
 inline constexpr auto kConnectSlack = std::chrono::seconds(2);
 
-class SourceTime;
+struct PreviewCell {
+  std::string column;
+  std::optional<std::string> value{};  // the text that the database gets; nothing is NULL
+  std::string why_null{};
+};
+using PreviewRow = std::vector<PreviewCell>;
+
+struct PreviewRequest {
+  std::string method, url;
+  std::vector<Header> headers;
+  Bytes body;  // before the target's compression
+};
+
+// What a target would do with one record, for `holdfast preview`. It must hold no secret.
+// A type sets `failure`, or else one of `rows`, `object`, `request` and `destination`.
+struct TargetPreview {
+  std::optional<Outcome> failure{};  // a rejection or a hold
+  std::string table{};
+  std::optional<std::vector<PreviewRow>> rows{};
+  std::string object{};  // its name, within the bucket or directory
+  std::optional<PreviewRequest> request{};
+  std::string destination{};
+  std::string note{};  // what may be different in a real delivery
+};
+
+// For a target that stores named objects. An empty name means that the record's path is refused.
+inline TargetPreview preview_of_object(const std::string& name) {
+  if (name.empty()) return {.failure = rejected(Reason::unencodable, "the record's path gives no valid name")};
+  return {.object = name};
+}
 
 // What routes and targets know about a [[source]], whatever its type.
 struct SourceTraits {
@@ -50,11 +86,6 @@ using SourceList = std::span<const SourceTraits* const>;
 inline bool is_of_payload(const IdentityRule& identity) {
   return identity.strategy == Strategy::payload_field || identity.strategy == Strategy::payload_hash;
 }
-
-class HasTables;
-class PointKeys;
-class TargetFactory;
-class TargetStateStore;
 
 // Of a target that sends bundles to a gateway.
 struct BundleSettings {

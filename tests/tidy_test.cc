@@ -50,7 +50,7 @@ const std::map<std::string, Names> kDoors = {
     {"systemd/", {"appliance/base/systemd.cc"}},
     {"boost/json",
      {"spool/record/json_view.cc", "forwarder/clients/nats/nats_json", "forwarder/targets/http/http_json.cc",
-      "forwarder/targets/oracle_nosql/nosql_json.cc", "forwarder/targets/coherence/coherence_entry.cc",
+      "forwarder/targets/oracle_nosql/nosql_session.cc", "forwarder/targets/coherence/coherence_entry.cc",
       "forwarder/encoding/json_document.h", "appliance/base/json.cc"}},
     {"boost/asio", {"appliance/service/control/control_", "appliance/base/http/", "appliance/base/http/tls_stream.h"}},
     {"boost/beast", {"appliance/service/control/control_", "appliance/base/http/",

@@ -9,7 +9,7 @@
 #include "appliance/base/alert_texts.h"
 #include "appliance/gateway/fleet_notes.h"
 #include "forwarder/bundle/receipt.h"
-#include "forwarder/bundle/time_answer.h"
+#include "forwarder/bundle/reply.h"
 
 namespace holdfast {
 namespace {

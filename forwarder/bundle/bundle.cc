@@ -2,7 +2,6 @@
 
 #include "forwarder/bundle/health_report.h"
 #include "forwarder/bundle/refill_fields.h"
-#include "forwarder/bundle/section.h"
 #include "forwarder/former_site.h"
 #include "forwarder/settings/rules.h"
 #include "spool/columns/columns.h"
@@ -65,6 +64,17 @@ OrRefusal<Bundle> read_records(ByteView metadata, ByteView payloads) {
 }
 
 }  // namespace
+
+void write_section(ByteView bytes, bool compress, VarintWriter& out) {
+  SectionWriter(kBundleZstdLevel).write(bytes, compress, out);
+}
+
+OrRefusal<ByteView> read_section(VarintReader& in, std::size_t most, Bytes& buffer) {
+  const auto section = expand_section(in, most, buffer);
+  if (const auto* fault = std::get_if<SectionFault>(&section))
+    return *fault == SectionFault::too_large ? Refusal::bundle_too_large : Refusal::bundle_malformed;
+  return std::get<ByteView>(section);
+}
 
 bool is_bundle_site(std::string_view site) {
   return is_printable_word(site, kLongestSite, "/");

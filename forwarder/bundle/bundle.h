@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "forwarder/bundle/downlink_request.h"
+#include "forwarder/bundle/refusal.h"
 #include "forwarder/bundle/sealed_message.h"
 #include "forwarder/device_health.h"
 #include "forwarder/target.h"
@@ -15,6 +16,13 @@
 namespace holdfast {
 
 inline constexpr std::size_t kMaxBundleRecords = 16384;
+
+inline constexpr int kBundleZstdLevel = 6;
+
+// A section has the compression level and the refusals of bundles (FORMAT.md, "Bundle body").
+void write_section(ByteView bytes, bool compress, VarintWriter& out);
+// The result has at most `most` bytes, and points into the input or into `buffer`.
+OrRefusal<ByteView> read_section(VarintReader& in, std::size_t most, Bytes& buffer);
 
 // What a record counts towards kMaxBundleBytes, including the memory that it needs besides its content.
 std::size_t bundled_size(const DueRecord& record);

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "forwarder/bundle/refill_fields.h"
-#include "forwarder/hub_mark_codec.h"
+#include "forwarder/hub_mark.h"
 #include "spool/columns/varint.h"
 
 namespace holdfast {

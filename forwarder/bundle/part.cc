@@ -1,11 +1,7 @@
 #include "forwarder/bundle/part.h"
 
-#include <algorithm>
-#include <utility>
-
 #include "forwarder/bundle/receipt.h"
 #include "forwarder/bundle/refill_fields.h"
-#include "forwarder/bundle/section.h"
 #include "forwarder/settings/rules.h"
 #include "spool/record/subject.h"
 

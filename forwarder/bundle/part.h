@@ -3,11 +3,14 @@
 // Each part repeats the offer, so parts may arrive in any order, twice, and without an offer before them.
 #pragma once
 
+#include <algorithm>
+#include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "forwarder/bundle/bundle.h"
-#include "forwarder/bundle/byte_ranges.h"
 
 namespace holdfast {
 
@@ -16,6 +19,47 @@ inline constexpr std::size_t kPartUnit = 4U << 10;
 inline constexpr std::size_t kMaxPartBytes = 4U << 20;  // before compression
 // The largest spool.max_record_bytes, and a margin for the metadata.
 inline constexpr std::size_t kMaxContentBytes = std::size_t{129} << 20;
+
+struct ByteRange {
+  std::uint64_t first = 0, end = 0;
+
+  std::uint64_t size() const { return end - first; }
+  bool operator==(const ByteRange&) const = default;
+};
+
+// A set of offsets into a record's content.
+// In order, not empty, and with gaps between them.
+using ByteRanges = std::vector<ByteRange>;
+
+inline std::uint64_t total_size(const ByteRanges& ranges) {
+  std::uint64_t total = 0;
+  for (const ByteRange& range : ranges) total += range.size();
+  return total;
+}
+
+inline void remove_range(ByteRanges& ranges, ByteRange removed) {
+  if (removed.size() == 0) return;
+  ByteRanges kept;
+  for (const ByteRange& range : ranges) {
+    if (range.first < removed.first) kept.push_back({range.first, std::min(range.end, removed.first)});
+    if (range.end > removed.end) kept.push_back({std::max(range.first, removed.end), range.end});
+  }
+  ranges = std::move(kept);
+}
+
+// What `ranges`, which may overlap and be in any order, leave of the first `size` bytes.
+inline ByteRanges gaps_between(std::vector<ByteRange> ranges, std::uint64_t size) {
+  std::ranges::sort(ranges, {}, &ByteRange::first);
+  ByteRanges gaps;
+  std::uint64_t covered = 0;
+  for (const ByteRange& range : ranges) {
+    if (range.first >= size) break;
+    if (range.first > covered) gaps.push_back({covered, range.first});
+    covered = std::max(covered, range.end);
+  }
+  if (covered < size) gaps.push_back({covered, size});
+  return gaps;
+}
 
 // Whether a part may cover this range of a record's content.
 bool is_part_range(ByteRange range, std::uint64_t size);

@@ -6,7 +6,7 @@
 #include "crypto/text.h"
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/health_report.h"
-#include "forwarder/hub_mark_codec.h"
+#include "forwarder/hub_mark.h"
 #include "forwarder/returned_record.h"
 #include "spool/base/ascii.h"
 #include "spool/columns/varint.h"

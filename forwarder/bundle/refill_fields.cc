@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "forwarder/hub_mark_codec.h"
+#include "forwarder/hub_mark.h"
 
 namespace holdfast {
 namespace {

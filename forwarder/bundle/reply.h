@@ -7,11 +7,26 @@
 #include <vector>
 
 #include "forwarder/bundle/bundle.h"
+#include "forwarder/bundle/receipt.h"
 #include "forwarder/bundle/refill_fields.h"
-#include "forwarder/bundle/time_answer.h"
 #include "forwarder/downlink.h"
 
 namespace holdfast {
+
+// A gateway's answer to an empty bundle that asks for the time (FORMAT.md, "The time"). Pure, except for nonces.
+struct TimeAnswer {
+  ShortDigest question{};
+  Nanoseconds since_1970{0};
+  bool is_busy = false;  // a receipt would have refused the bundle as `gateway_busy`
+  bool operator==(const TimeAnswer&) const = default;
+};
+
+Bytes encode_time_answer(const TimeAnswer& answer);
+std::optional<TimeAnswer> decode_time_answer(ByteView body);
+
+Bytes seal_time_answer(const Channel& channel, const TimeAnswer& answer);
+// Empty unless the reply is authentic, and answers that very question.
+std::optional<TimeAnswer> open_time_answer(const Channel& channel, ByteView reply, const ShortDigest& question);
 
 // A slice of what encode_messages() makes of one large message.
 struct MessagePart {

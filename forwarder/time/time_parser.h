@@ -8,9 +8,11 @@
 #include <optional>
 #include <string_view>
 
-#include "forwarder/time/time_zone.h"
-
 namespace holdfast {
+
+// Whether PostgreSQL may look the name up, like "Europe/Berlin". It would read other text, like "GMT+2", as a POSIX
+// rule with the opposite sign.
+bool is_server_zone(std::string_view name);
 
 struct WrittenTimeOfDay {
   std::chrono::seconds seconds{0};  // up to 100 hours, because MySQL's TIME is also a duration

@@ -1,6 +1,5 @@
 #include "forwarder/uplink/target_link.h"
 
-#include <algorithm>
 #include <cstring>
 #include <utility>
 

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "forwarder/uplink/budget_period.h"
+#include "forwarder/uplink/uplink_config.h"
 #include "spool/base/clock.h"
 
 namespace holdfast {

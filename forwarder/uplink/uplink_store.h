@@ -11,11 +11,45 @@
 #include <string>
 #include <vector>
 
-#include "forwarder/uplink/budget_renewal.h"
-#include "forwarder/uplink/clock_trust.h"
+#include "forwarder/uplink/uplink_config.h"
+#include "spool/base/clock.h"
 #include "spool/fs/slot_file.h"
 
 namespace holdfast {
+
+// Whether the wall clock is good enough for schedules. The kernel's flag lapses some hours after NTP stops, so trust
+// is kept until the clock is stepped or the device reboots. Pure.
+struct ClockTrust {
+  // The wall clock minus the monotonic one, when the kernel last vouched for it. Valid only within one boot.
+  std::optional<Nanoseconds> offset;
+
+  // `assume`: trust_clock is set.
+  bool update(WallTime wall, Nanoseconds monotonic, bool assume) {
+    constexpr Nanoseconds kSmallestStep = std::chrono::minutes(1);
+    const Nanoseconds now = wall.since_1970 - monotonic;
+    if (offset && std::chrono::abs(now - *offset) >= kSmallestStep) offset.reset();
+    if (wall.trusted) offset = now;
+    return (offset || assume) && wall.since_1970 >= kEarliestTrueTime;
+  }
+};
+
+// Decides when a budget renews: by a trusted clock, or after a full period of running time. Each calendar period is
+// granted at most once, however the clock jumps. Pure.
+struct BudgetRenewal {
+  BudgetPeriod period;                  // that the numbers below refer to
+  std::optional<std::int64_t> current;  // empty until the clock has been trusted
+  std::vector<std::int64_t> granted;    // the most recent periods
+  Nanoseconds renewed_at{0};            // running time
+
+  // Returns whether the budget renews now. `wall` is empty while the clock is not trusted.
+  bool advance(const BudgetPeriod& configured, std::optional<Nanoseconds> wall, Nanoseconds running);
+  Nanoseconds renews_in(std::optional<Nanoseconds> wall, Nanoseconds running) const;
+
+ private:
+  // Returns whether the period is new.
+  bool enter(std::int64_t number);
+  Nanoseconds running_time_left(bool trusted, Nanoseconds running) const;
+};
 
 struct UplinkRecord {
   std::int64_t total = 0;         // bytes since the file was created

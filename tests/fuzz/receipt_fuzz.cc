@@ -2,8 +2,8 @@
 // without the key settles a record.
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/receipt.h"
+#include "forwarder/bundle/reply.h"
 #include "forwarder/bundle/roll_call.h"
-#include "forwarder/bundle/time_answer.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
 

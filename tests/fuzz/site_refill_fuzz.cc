@@ -4,7 +4,7 @@
 #include "crypto/digest.h"
 #include "forwarder/bundle/health_report.h"
 #include "forwarder/bundle/reply.h"
-#include "forwarder/hub_mark_codec.h"
+#include "forwarder/hub_mark.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
 

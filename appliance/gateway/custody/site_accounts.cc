@@ -5,7 +5,7 @@
 
 #include "crypto/digest.h"
 #include "forwarder/bundle/health_report.h"
-#include "forwarder/hub_mark_codec.h"
+#include "forwarder/hub_mark.h"
 
 namespace holdfast {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "crypto/digest.h"
-#include "forwarder/hub_mark_codec.h"
+#include "forwarder/hub_mark.h"
 
 namespace holdfast {
 namespace {

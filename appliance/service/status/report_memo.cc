@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "crypto/digest.h"
-#include "forwarder/hub_mark_codec.h"
+#include "forwarder/hub_mark.h"
 #include "forwarder/partial_report.h"
 
 namespace holdfast {

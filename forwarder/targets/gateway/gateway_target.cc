@@ -9,7 +9,6 @@
 
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/receipt.h"
-#include "forwarder/bundle/section.h"
 #include "forwarder/clients/http/last_record_gate.h"
 #include "forwarder/former_site.h"
 #include "forwarder/net/nats_url.h"

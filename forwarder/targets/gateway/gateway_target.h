@@ -32,7 +32,7 @@
 #include "forwarder/targets/gateway/claim_sender.h"
 #include "forwarder/targets/gateway/gateway_link.h"
 #include "forwarder/targets/gateway/http_gateway_options.h"
-#include "forwarder/targets/gateway/part_choice.h"
+#include "forwarder/targets/gateway/part_pacing.h"
 #include "forwarder/targets/gateway/report_schedule.h"
 
 namespace holdfast {

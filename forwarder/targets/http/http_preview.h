@@ -2,7 +2,7 @@
 #pragma once
 
 #include "forwarder/settings/config_table.h"
-#include "forwarder/target_preview.h"
+#include "forwarder/target_type.h"
 #include "forwarder/targets/http/http_options.h"
 
 namespace holdfast {

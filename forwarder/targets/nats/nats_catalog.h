@@ -8,12 +8,33 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "forwarder/clients/nats/nats_api.h"
-#include "forwarder/targets/nats/nats_retention.h"
+#include "forwarder/clients/nats/nats_settings.h"
+#include "forwarder/retention.h"
 
 namespace holdfast {
+
+// Which settings of a JetStream stream put a confirmed record at risk (docs/reference/targets/nats.md). Pure.
+struct StreamRetention {
+  StreamSettings settings;
+  std::optional<std::vector<DatedConsumer>> consumers;  // of an interest stream, if they could be listed
+  StreamHistory history = {};
+  std::uint64_t counted_at = 0;  // the last sequence when the target first saw this number of consumers
+
+  bool by_interest() const { return settings.retention == "interest"; }
+  // The risks that apply to every record. None of them is Risk::discards.
+  std::vector<RetentionFinding> findings() const;
+  // Why the stream would confirm this message and drop it at once. `bytes` is its stored_size().
+  std::optional<RetentionFinding> discards(std::string_view subject, std::size_t bytes) const;
+  // Sets seen_at and counted_at, given the previous reading of the stream.
+  void follow(const std::optional<StreamRetention>& earlier);
+  // Whether there is evidence that the stream kept the message that a duplicate refers to. `sent_unchecked`: the
+  // target's first records after a start are sent before it can read the consumers' filters.
+  bool kept(std::string_view subject, std::uint64_t sequence, bool sent_unchecked) const;
+};
 
 class NatsCatalog {
  public:

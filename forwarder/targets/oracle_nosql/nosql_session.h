@@ -11,13 +11,26 @@
 
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "forwarder/clients/http/http_client.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/outcome.h"
 #include "forwarder/targets/oracle_nosql/nosql_protocol.h"
+#include "forwarder/targets/oracle_nosql/nosql_table.h"
 
 namespace holdfast {
+
+// Returns nothing unless the body has a token that can be sent in a header.
+std::optional<std::string> read_nosql_token(std::string_view body);
+
+struct NosqlSchema {
+  std::string mismatch;  // why the table cannot store one row per key, in holdfast's words; empty if it can
+  std::string lifetime;  // the table's TTL, like "30 days"; empty if rows do not expire
+};
+
+// Returns nothing if `json` is not a schema.
+std::optional<NosqlSchema> read_nosql_schema(std::string_view json, const NosqlTable& table);
 
 struct NosqlOptions {
   std::string endpoint;  // scheme://host:port

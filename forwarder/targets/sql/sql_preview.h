@@ -2,7 +2,7 @@
 #pragma once
 
 #include "forwarder/target.h"
-#include "forwarder/target_preview.h"
+#include "forwarder/target_type.h"
 #include "forwarder/targets/sql/model/sql_options.h"
 
 namespace holdfast {

@@ -9,7 +9,7 @@
 
 #include "appliance/gateway/parts/part_receiver.h"
 #include "crypto/key_slot.h"
-#include "forwarder/targets/gateway/part_choice.h"
+#include "forwarder/targets/gateway/part_pacing.h"
 #include "tests/appliance/gateway/enrolled.h"
 #include "tests/support/paths.h"
 #include "tests/support/program.h"

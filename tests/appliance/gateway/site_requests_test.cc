@@ -8,7 +8,7 @@
 #include "forwarder/bundle/health_report.h"
 #include "forwarder/bundle/part.h"
 #include "forwarder/bundle/reply.h"
-#include "forwarder/hub_mark_codec.h"
+#include "forwarder/hub_mark.h"
 #include "forwarder/refill_claims.h"
 #include "tests/appliance/gateway/enrolled.h"
 #include "tests/support/sim/spool_world.h"

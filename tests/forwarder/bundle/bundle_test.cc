@@ -11,7 +11,6 @@
 #include "crypto/key_slot.h"
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/bundle/receipt.h"
-#include "forwarder/bundle/section.h"
 #include "spool/record/identity.h"
 #include "tests/support/paths.h"
 #include "tests/support/seed.h"

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "forwarder/bundle/time_answer.h"
+#include "forwarder/bundle/reply.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/file_content.h"
 #include "tests/support/sim/simulated_clock.h"

@@ -6,8 +6,8 @@
 #include <ctime>
 
 #include "forwarder/settings/quantity.h"
-#include "forwarder/uplink/budget_period.h"
 #include "forwarder/uplink/schedule.h"
+#include "forwarder/uplink/uplink_config.h"
 
 namespace holdfast {
 namespace {

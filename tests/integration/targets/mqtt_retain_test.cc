@@ -7,8 +7,6 @@
 #include "forwarder/clients/mqtt/mqtt_headers.h"
 #include "forwarder/targets/mqtt/mqtt_target.h"
 #include "forwarder/targets/mqtt/mqtt_wire.h"
-#include "forwarder/targets/mqtt/retained_order.h"
-#include "forwarder/targets/mqtt/unread_retained.h"
 #include "tests/integration/gateway/gateway_scene.h"
 #include "tests/support/mosquitto.h"
 

@@ -8,7 +8,6 @@
 #include "forwarder/targets/sql/model/sql_json.h"
 #include "forwarder/targets/sql/model/sql_number.h"
 #include "forwarder/targets/sql/model/sql_time.h"
-#include "forwarder/targets/sql/model/sql_time_literal.h"
 #include "forwarder/time/repeated_hour.h"
 #include "forwarder/time/time_parser.h"
 #include "spool/base/ascii.h"

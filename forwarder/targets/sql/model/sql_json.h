@@ -44,4 +44,11 @@ using FitSqlElement = std::function<std::optional<std::string>(const SqlType& ty
 std::optional<std::string> fit_sql_array(const SqlDialect& dialect, const SqlType& type, const FitSqlElement& fit,
                                          SqlValue& value);
 
+// Converts the times inside PostgreSQL's literals of ranges and arrays, which the server would read with its own rules
+// for zones. The server still checks the literal's structure. It takes time linear in the text.
+//
+// Rewrites each element of `value` with `fit`, or returns why one does not fit. Does nothing unless `type` is a range
+// or multirange of times, or an array of those or of times.
+std::optional<std::string> fit_time_literal(const SqlType& type, const FitSqlElement& fit, SqlValue& value);
+
 }  // namespace holdfast

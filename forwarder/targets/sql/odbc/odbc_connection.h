@@ -8,11 +8,22 @@
 #include "forwarder/targets/sql/model/sql_connection.h"
 #include "forwarder/targets/sql/model/sql_options.h"
 #include "forwarder/targets/sql/odbc/odbc_options.h"
+#include "forwarder/targets/sql/odbc/odbc_profile.h"
 
 namespace holdfast {
 
 // Of one opener, abandoned ones included. Far below the limit of BoundedCall, which all targets share.
 inline constexpr int kMaxOdbcSessions = 4;
+
+// These start an ODBC session and interpret the driver's diagnostics, using the database's OdbcProfile.
+
+// Applies the settings that delivery depends on. Fails with wrong_dialect if the server is another database.
+Result<OdbcSessionFacts> start_odbc_session(OdbcDatabase database, SqlConnection& connection, const SqlServer& server);
+
+// Of a call that failed, as the dialect's rules expect it.
+SqlRefusal odbc_refusal(OdbcDatabase database, const OdbcResult& result);
+// Of a connect that failed. Its text quotes nothing from the driver.
+Error odbc_connect_error(const OdbcOptions& options, const SqlServer& server, const OdbcResult& result);
 
 OpenSql open_odbc(SqlServer server, OdbcOptions options);
 

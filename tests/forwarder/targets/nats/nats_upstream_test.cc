@@ -6,8 +6,8 @@
 #include <csignal>
 #include <fstream>
 
+#include "forwarder/targets/nats/nats_catalog.h"
 #include "forwarder/targets/nats/nats_conditions.h"
-#include "forwarder/targets/nats/nats_retention.h"
 #include "forwarder/targets/nats/nats_target.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/support/net/certificates.h"

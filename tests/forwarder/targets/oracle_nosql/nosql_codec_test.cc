@@ -8,7 +8,7 @@
 #include <sstream>
 
 #include "forwarder/encoding/file_content.h"
-#include "forwarder/targets/oracle_nosql/nosql_json.h"
+#include "forwarder/targets/oracle_nosql/nosql_session.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/forwarder/targets/oracle_nosql/nosql_proxy.h"
 #include "tests/support/net/certificates.h"

@@ -9,7 +9,7 @@
 #include "forwarder/certification_mark.h"
 #include "forwarder/code.h"
 #include "forwarder/net/socket_set.h"
-#include "forwarder/targets/sql/odbc/odbc_database.h"
+#include "forwarder/targets/sql/odbc/odbc_connection.h"
 #include "forwarder/targets/sql/sql_readback.h"
 #include "tests/forwarder/targets/documented_answers.h"
 #include "tests/forwarder/targets/sql/oracle_scene.h"

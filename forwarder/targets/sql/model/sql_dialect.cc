@@ -1,8 +1,6 @@
-#include "forwarder/targets/sql/model/sql_durability.h"
+#include "forwarder/targets/sql/model/sql_dialect.h"
 
 #include <fmt/format.h>
-
-#include "forwarder/targets/sql/model/sql_dialect.h"
 
 namespace holdfast {
 

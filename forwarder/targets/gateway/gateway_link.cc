@@ -1,4 +1,4 @@
-#include "forwarder/targets/gateway/gateway_choice.h"
+#include "forwarder/targets/gateway/gateway_link.h"
 
 #include <algorithm>
 
