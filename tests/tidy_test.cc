@@ -305,7 +305,7 @@ TEST(Tidy, OnlyListedFilesSyncOrRename) {
       // A log that several gateways append to.
       "appliance/gateway/fleet/fleet_file.cc",
       // They rename or remove a state file.
-      "forwarder/clients/batches/plan_store.cc", "appliance/intake/sources/directory/directory_image.cc",
+      "forwarder/clients/batches/plan_store.cc", "appliance/intake/sources/directory/directory_source_factory.cc",
       "spool/engine/records/keeper_marks.cc", "appliance/intake/sources/mqtt/common/recent_messages.cc",
       "appliance/service/carry/carried_lists.cc", "forwarder/delivery/state/sent_records.cc",
       "forwarder/uplink/uplink_store.cc", "spool/fs/slot_file.cc", "appliance/intake/saved_times.cc",

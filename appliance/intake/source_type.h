@@ -2,6 +2,7 @@
 // this interface. docs/development/extending.md shows how to add a type.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <span>
@@ -11,13 +12,14 @@
 #include <utility>
 
 #include "appliance/base/http/listen_address.h"
+#include "appliance/base/json.h"
 #include "appliance/intake/dead_letters.h"
 #include "appliance/intake/large_file.h"
+#include "appliance/intake/origin_counter.h"
 #include "appliance/intake/own_output.h"
 #include "appliance/intake/rows/charset.h"
 #include "appliance/intake/sender.h"
 #include "appliance/intake/source.h"
-#include "appliance/intake/source_preview.h"
 #include "appliance/intake/spool_gate.h"
 #include "forwarder/target_type.h"
 
@@ -29,6 +31,18 @@ class StoredText;
 struct SourceType;
 
 inline constexpr std::size_t kLargestSourceBatch = 4096;
+
+// What a source type needs to show `holdfast preview` the messages that it would make of a producer's input.
+struct SourcePreview {
+  // Called for each message. `detail` says more about an unreadable one.
+  std::function<void(Incoming message, std::string_view detail)> take;
+  std::function<void(const std::string&)> warn;
+  std::string file_name{};  // of the input, without its directory; empty for standard input
+  OriginCounter origins{};
+  std::uint64_t inputs = 0;  // for a source that numbers them
+  Json csv{};                // output: the settings with which a CSV file was read
+  Json csv_lines{};          // output: its lines that are not rows
+};
 
 // One [[source]]: the keys that every type has, and a factory that holds the rest.
 struct SourceConfig : SourceTraits {

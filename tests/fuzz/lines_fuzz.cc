@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "appliance/intake/rows/line_splitter.h"
-#include "appliance/intake/sources/http/body_lines.h"
+#include "appliance/intake/sources/http/submission.h"
 #include "crypto/text.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"

@@ -1,8 +1,7 @@
 // Any bytes as a request's target, and after a line feed its Authorization header. The subject is valid, and the token
 // parameter is removed completely.
-#include "appliance/intake/sources/http/request_credentials.h"
+#include "appliance/intake/sources/http/http_source.h"
 #include "appliance/intake/sources/http/request_subject.h"
-#include "appliance/intake/sources/http/request_target.h"
 #include "spool/base/check.h"
 #include "spool/record/subject.h"
 #include "tests/fuzz/fuzz_case.h"

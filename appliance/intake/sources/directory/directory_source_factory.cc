@@ -1,22 +1,26 @@
 // The configuration of `type = "directory"` sources. appliance/service/config/drop_rules.h keeps other files out of the
 // directory.
-
 #include <fmt/format.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <utility>
 
+#include "appliance/base/locked_file.h"
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/listener/listener_config.h"
 #include "appliance/intake/present_files.h"
 #include "appliance/intake/rows/undecoded_row.h"
+#include "appliance/intake/sender.h"
+#include "appliance/intake/source_type.h"
 #include "appliance/intake/source_with_files.h"
-#include "appliance/intake/sources/directory/directory_image.h"
-#include "appliance/intake/sources/directory/directory_preview.h"
 #include "appliance/intake/sources/directory/directory_sender.h"
 #include "appliance/intake/sources/directory/drop/directory_source.h"
 #include "appliance/intake/sources/directory/drop/join_answers.h"
+#include "appliance/intake/sources/directory/drop/stored_claims.h"
+#include "appliance/intake/sources/directory/files/directory_options.h"
+#include "appliance/intake/sources/directory/files/file_messages.h"
 #include "appliance/intake/sources/directory/files/lost_files.h"
 #include "appliance/intake/sources/directory/files/name_filter.h"
 #include "appliance/intake/sources/directory/follow/follow_source.h"
@@ -28,12 +32,86 @@
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/base/ascii.h"
+#include "spool/record/identity.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
 namespace {
 
 constexpr std::uint64_t kMostKeepFree = kGiB << 20U;
+
+Json csv_settings_json(const CsvSplitter& csv) {
+  const CsvLayout& layout = csv.layout();
+  std::uint64_t data_line = layout.data_line;
+  for (const CsvOtherLine& other : csv.other_lines()) {
+    if (other.line == data_line && other.type == CsvLineType::units) ++data_line;
+  }
+  return Json::Fields{{"delimiter", std::string(1, layout.delimiter)},
+                      {"decimal", csv.state().has_decimal_comma && !csv.state().has_decimal_point ? "," : "."},
+                      {"header_line", layout.header_line},
+                      {"data_line", data_line},
+                      {"names", json_list(layout.names)}};
+}
+
+Json csv_lines_json(const CsvSplitter& csv) {
+  const auto fields = [](const CsvOtherLine& other) -> Json {
+    const char* type = other.type == CsvLineType::units ? "units" : "remark";
+    return Json::Fields{
+        {"line", other.line}, {"type", other.type == CsvLineType::header ? "header" : type}, {"text", other.text}};
+  };
+  return Json::Fields{{"skipped", csv.state().skipped}, {"first", json_list(csv.other_lines(), fields)}};
+}
+
+// The messages that a directory source would make of a complete file, for `holdfast preview`.
+// The messages have the source's subject. The header Holdfast-Path names the file, as it does for `holdfast send`.
+Result<void> preview_file(const DirectoryOptions& options, OutgoingMessage file, SourcePreview& preview) {
+  const bool is_named = file.headers.size() == 1 && equal_ignoring_case(file.headers.front().name, kPathHeader);
+  if (!file.id.empty() || (!file.headers.empty() && !is_named))
+    return Error{ErrorKind::invalid, "a file has no id or headers; only --header 'Holdfast-Path: NAME' can be used"};
+  std::string name = is_named ? file.headers.front().value : preview.file_name;
+  if (name.empty()) {
+    name = "input";
+  } else if (preview.inputs++ == 0 && !takes_file(options, name)) {
+    preview.warn("the source would skip a file of this name; see its `include` and `exclude`");
+  }
+  if (travels_in_pieces(options, name, file.payload.size()))
+    return Error{ErrorKind::invalid, "the file would travel in pieces, which the target joins; preview a smaller one"};
+  if (!options.follows && !fits_in_record(options, name, file.payload.size()))
+    return Error{ErrorKind::invalid, "the file exceeds spool.max_record_bytes; raise that, or make smaller files"};
+  const std::int64_t now = system_clock().wall().since_1970.count();
+  auto messages = FileMessages::of(options, {name, now, "preview"}, std::move(file.payload));
+  if (!messages) return messages.error();
+  const std::optional<CsvSplitter>& csv = messages->csv();
+  while (messages->left() > 0) {
+    Incoming message = messages->next();
+    preview.take(std::move(message), messages->problem() == nullptr ? "" : messages->problem());
+  }
+  // Only now, because the rows decide the decimal mark.
+  if (csv) {
+    preview.csv = csv_settings_json(*csv);
+    if (options.csv && options.csv->time.syntax.zone)
+      preview.csv.set("time_zone", options.csv->time.syntax.zone->name());
+    preview.csv_lines = csv_lines_json(*csv);
+  }
+  return {};
+}
+
+// For `image prepare`: deletes the claims that are proven to be stored, and leaves the list of kept files where a clone
+// looks for it.
+Result<void> prepare_directory_for_image(const DirectoryOptions& options) {
+  if (const std::vector<ClaimedFile> stored = find_stored_claims(options); !stored.empty()) {
+    auto fs = open_posix_file_system(options.directory);
+    const Result<void> removed = fs ? ClaimStore::remove_all(*std::move(fs), stored) : fs.error();
+    if (!removed) return within(options.directory, removed.error());
+  }
+  // An image has no list of ids, so a clone's source has its name as its id.
+  if (options.id == options.name) return {};
+  const auto state = open_state_directory(options.state_dir);
+  if (!state) return state.error();
+  HOLDFAST_TRY(
+      unless_missing((*state)->rename(kept_list_name(options.id), kept_list_name(options.name), Rename::replace)));
+  return (*state)->sync_directory("");
+}
 
 class DirectorySourceFactory final : public SourceFactory, public SourceWithFiles, public StoredText {
  public:

@@ -1,13 +1,18 @@
 #include "appliance/intake/sources/http/http_source.h"
 
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <optional>
 #include <utility>
 
 #include "appliance/base/progress.h"
 #include "appliance/intake/sources/http/relayed_headers.h"
-#include "appliance/intake/sources/http/request_credentials.h"
-#include "appliance/intake/sources/http/request_method.h"
+#include "appliance/intake/sources/http/request_subject.h"
 #include "crypto/digest.h"
 #include "crypto/text.h"
+#include "forwarder/clients/http/producer_method.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -19,6 +24,83 @@ constexpr Nanoseconds kLineAlertLasts = std::chrono::minutes(10);
 // So many requests, each alone and soon after the last, show a producer for which thread switches matter.
 constexpr std::uint64_t kLoneRequests = 4;
 constexpr Nanoseconds kLoneRequestGap = std::chrono::milliseconds(10);
+
+// "NAME:TOKEN", or "TOKEN:" from clients that send a key as the user.
+void offer_login(std::string_view login, std::vector<OfferedToken>& tokens) {
+  const std::size_t colon = login.find(':');
+  if (colon == std::string_view::npos) return;
+  tokens.push_back(token_of_login(login.substr(0, colon), login.substr(colon + 1)));
+}
+
+void offer_authorization(std::string_view header, std::vector<OfferedToken>& tokens) {
+  const std::string_view scheme = header.substr(0, header.find(' '));
+  std::string value(header.substr(std::min(header.size(), header.find_first_not_of(' ', scheme.size()))));
+  if (equal_ignoring_case(scheme, "Basic")) {
+    value.append((4 - value.size() % 4) % 4, '=');
+    if (const auto login = from_base64(value)) offer_login(as_text(*login), tokens);
+  } else if (equal_ignoring_case(scheme, "Token")) {
+    tokens.push_back({value});
+    offer_login(value, tokens);  // as InfluxDB 2 clients log in to version 1
+  } else if (equal_ignoring_case(scheme, "Bearer")) {
+    tokens.push_back({std::move(value)});
+  }
+}
+
+// The 401 response, which names the accepted forms.
+ServerResponse token_challenge(std::string_view parameter) {
+  const std::string in_query = parameter.empty() ? "" : fmt::format(", as the query parameter `{}`", parameter);
+  ServerResponse response = error_response(
+      401, "unauthorized",
+      fmt::format("send a valid token as `Authorization: Bearer TOKEN`, as `X-Api-Key: TOKEN`{}, or in a "
+                  "Basic login with the token's name",
+                  in_query));
+  // Some clients send a login only after they are asked for one.
+  response.headers = {{"WWW-Authenticate", "Bearer"}, {"WWW-Authenticate", "Basic realm=\"holdfast\""}};
+  return response;
+}
+
+// Not counting the token.
+bool has_query(const HttpSourceOptions& options, const ServerRequest& request) {
+  std::string target = request.target;
+  take_parameter(target, options.token_parameter);
+  return !query_of(target).empty();
+}
+
+// The response to a connection test, such as GET /ping; nothing for any other request. A test carries no data, so
+// that its success is never taken for an acknowledgement.
+std::optional<ServerResponse> probe_response(const HttpSourceOptions& options, const ServerRequest& request) {
+  if (request.method != "GET" && request.method != "HEAD") return std::nullopt;
+  const bool has_body = request.header("Transfer-Encoding") || request.header("Content-Length").value_or("0") != "0";
+  if (has_body || has_query(options, request)) return std::nullopt;
+  const std::string_view path = request.path();
+  // InfluxDB's clients expect this status and this header. Load balancers expect 200.
+  if (path == "/ping") return ServerResponse{.status = 204, .headers = {{"X-Influxdb-Version", "holdfast"}}};
+  if (path == "/" || path == "/health") return ServerResponse{.body = "{\"name\":\"holdfast\",\"status\":\"pass\"}\n"};
+  return std::nullopt;
+}
+
+// The response that refuses the request's method; nothing if it can submit a message.
+std::optional<ServerResponse> method_refusal(const HttpSourceOptions& options, const ServerRequest& request) {
+  if (options.speaks_influx && (request.path() == "/query" || request.path() == "/api/v2/query"))
+    return error_response(403, "influx_query", "holdfast only takes writes; send queries and statements to InfluxDB");
+  if (request.method == "POST" || request.method == "PUT") return std::nullopt;
+  if (options.relay && is_kept_method(request.method)) return std::nullopt;
+  const char* text = "submit a message with POST, like POST /pump/7";
+  if (request.method == "GET") {
+    if (options.accept_get && has_query(options, request)) {
+      // A page can send a GET without Origin, by loading an image.
+      if (!request.header("Sec-Fetch-Site").value_or("").ends_with("-site")) return std::nullopt;
+      return error_response(403, "foreign_origin", "web pages may not submit messages");
+    }
+    text = options.accept_get ? "a GET must have its reading in the query, like GET /pump/7?level=3"
+                              : "submit a message with POST, or set accept_get = true to take a GET with a query";
+  }
+  if (options.relay) text = "holdfast queues POST, PUT, PATCH and DELETE; send other requests to the server itself";
+  ServerResponse response = error_response(405, "method_not_allowed", text);
+  response.headers.push_back({"Allow", options.accept_get ? "GET, POST, PUT" : "POST, PUT"});
+  if (options.relay) response.headers.back().value += ", PATCH, DELETE";
+  return response;
+}
 
 struct MessagePosition {
   std::uint64_t request;
@@ -80,6 +162,58 @@ std::uint32_t retry_digest(const ServerRequest& request) {
 }
 
 }  // namespace
+
+std::span<const RefusalCause> http_refusal_causes() {
+  static constexpr auto kCauses = std::to_array<RefusalCause>({
+      {"unauthorized", "the token is missing or unknown", "give the producer a token from token_file"},
+      {"foreign_origin", "the request has the Origin header of a web page", "make the producer send no Origin header"},
+      {"method_not_allowed", "the method is not allowed",
+       "make the producer use POST or PUT, or set accept_get = true for readings in a query"},
+      {"influx_query", "an InfluxDB query is no message", "send it to the server itself", RefusalAlerts::never},
+      {"length_required", "the request has no Content-Length", "make the producer send Content-Length or chunks"},
+      {"too_large", "the body is too large or has too many lines",
+       "raise max_body_bytes, or make the producer send less in each request"},
+      {"headers_too_large", "the URL and headers are too large", "make the producer send its data in the body"},
+      {"malformed", "the request is not valid HTTP/1.1", "check the producer's protocol, port and Content-Length"},
+      {"transfer_encoding", "the Transfer-Encoding is not supported",
+       "make the producer use only chunked, and name any compression in Content-Encoding"},
+      {"invalid_subject", "the path is not a valid subject", "change the producer's URL, or set a fixed subject"},
+      {"invalid_key", "the Idempotency-Key is repeated or too long",
+       "make the producer send one of at most 1024 bytes"},
+      {"encoded_body", "the body cannot be decoded and split into lines",
+       "check the producer's Content-Encoding and character set"},
+      {"remote_write_encoding", "remote write is not in Snappy", "vmagent changes to it by itself",
+       RefusalAlerts::when_repeated},
+      {"empty_body", "the body has no lines", "make the producer send at least one line"},
+      {"tls_handshake", "the TLS handshake failed",
+       "check that the producer supports TLS 1.2, trusts tls_cert and has the right time"},
+      {"tls_required", "plain HTTP was sent to a TLS port", "use https:// in the producer's URL"},
+      {"tls_not_configured", "TLS was sent to a plain HTTP port",
+       "use http:// in the producer's URL, or set tls_cert and tls_key"},
+      {"timeout", "the request arrived too slowly or stopped early",
+       "check the producer's link and Content-Length, or raise timeout", RefusalAlerts::when_repeated},
+      {"incomplete", "the connection ended in the middle of the request",
+       "check the producer's link and Content-Length", RefusalAlerts::when_repeated},
+      {"too_many_connections", "all connections were in use", "raise max_connections", RefusalAlerts::when_repeated},
+      {"busy", "other large requests held all the memory for bodies", "send fewer large requests at a time",
+       RefusalAlerts::when_repeated},
+      {"not_accepting", "the spool or the quarantine was full, or the token file was unreadable",
+       "resolve that alert, and make the producer retry", RefusalAlerts::never},
+      {"", "the request is invalid", "repeat the request with curl. The response says what to correct"},
+  });
+  return kCauses;
+}
+
+std::vector<OfferedToken> offered_tokens(const ServerRequest& request, std::string_view parameter) {
+  std::vector<OfferedToken> tokens;
+  if (const auto header = request.header("Authorization")) offer_authorization(*header, tokens);
+  if (const auto header = request.header("X-Api-Key")) tokens.push_back({std::string(*header)});
+  if (parameter.empty()) return tokens;
+  // Only the first, so that one request cannot try hundreds.
+  std::string target = request.target;
+  if (auto values = take_parameter(target, parameter); !values.empty()) tokens.push_back({std::move(values.front())});
+  return tokens;
+}
 
 HttpSource::HttpSource(HttpSourceOptions options)
     : options_(std::move(options)),

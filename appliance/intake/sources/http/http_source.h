@@ -9,15 +9,29 @@
 #include <deque>
 #include <memory>
 #include <mutex>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
 
+#include "appliance/base/http/http_message.h"
 #include "appliance/intake/listener/listener_gate.h"
+#include "appliance/intake/listener/refusal_tally.h"
+#include "appliance/intake/listener/token_file.h"
 #include "appliance/intake/source.h"
 #include "appliance/intake/sources/http/body_expander.h"
 #include "appliance/intake/sources/http/http_source_options.h"
-#include "appliance/intake/sources/http/refusal_causes.h"
 #include "appliance/intake/sources/http/submission.h"
 
 namespace holdfast {
+
+// Why an HTTP source refuses requests, and what the operator can do about each cause.
+std::span<const RefusalCause> http_refusal_causes();
+
+// A producer can put its token in several places (docs/reference/sources/http.md, "Tokens").
+// Everything that could be a token. A client may also send a login that is meant for another server, so any one may
+// match. `parameter` is the source's `token_parameter`, or empty.
+std::vector<OfferedToken> offered_tokens(const ServerRequest& request, std::string_view parameter);
 
 class HttpSource final : public Source {
  public:

@@ -5,17 +5,17 @@
 #include <algorithm>
 #include <array>
 
+#include "appliance/base/http/http_message.h"
 #include "appliance/base/json.h"
 #include "appliance/intake/accepted_key.h"
 #include "appliance/intake/read_time.h"
 #include "appliance/intake/sources/http/body_expander.h"
-#include "appliance/intake/sources/http/client_protocols.h"
-#include "appliance/intake/sources/http/numbered_lines.h"
 #include "appliance/intake/sources/http/relayed_headers.h"
-#include "appliance/intake/sources/http/request_target.h"
+#include "appliance/intake/sources/http/request_subject.h"
 #include "forwarder/clients/http/producer_method.h"
 #include "forwarder/encoding/json_text.h"
 #include "forwarder/encoding/otlp_path.h"
+#include "forwarder/encoding/remote_write.h"
 #include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/producer_request.h"
 #include "spool/base/ascii.h"
@@ -28,6 +28,29 @@ constexpr std::size_t kMostListedLines = 10'000;  // bounds the response
 // Bounds the memory of a request that is committed at once, and how far it can exceed the spool's limits.
 constexpr std::size_t kLargestCommit = std::size_t{16} << 20U, kBytesBesideLine = 1024;
 constexpr std::size_t kMaxIdempotencyKey = 1024;
+
+// The refusal that makes a client repeat its request in the standard form of its protocol.
+// vmagent sends zstd until it is refused, and only VictoriaMetrics reads that. Other senders would drop the samples.
+std::optional<ServerResponse> dialect_refusal(const ServerRequest& request) {
+  if (!request.header("X-VictoriaMetrics-Remote-Write-Version") ||
+      !equal_ignoring_case(request.header("Content-Encoding").value_or(""), "zstd"))
+    return std::nullopt;
+  return error_response(415, "remote_write_encoding", "remote write must be compressed with Snappy");
+}
+
+// For a response that reports success.
+std::vector<Header> success_headers_for(const ServerRequest& request) {
+  if (is_remote_write_2(request.headers)) return written_counts(as_text(request.body));
+  // Elasticsearch's clients report a failure without this header.
+  if (request.path().ends_with("/_bulk") || request.header("X-Elastic-Client-Meta") ||
+      request.header("Accept").value_or("").starts_with("application/vnd.elasticsearch"))
+    return {{"X-Elastic-Product", "Elasticsearch"}};
+  return {};
+}
+
+bool may_have_influx_string(std::string_view line) {
+  return line.find("=\"") != std::string_view::npos && !bare_json_text(line).starts_with('{');
+}
 
 // Credentials, and headers that describe the connection or the client program.
 bool is_dropped(std::string_view name) {
@@ -98,6 +121,24 @@ std::string accepted_json(std::string_view key, const RecordId& id, std::optiona
 }
 
 }  // namespace
+
+Result<std::optional<std::string_view>> BodyLines::next(std::string_view body) {
+  std::string_view rest = body.substr(offset_), line;
+  while (line.empty()) {
+    auto found = splitter_.next(rest, true);
+    if (!found || !*found) return found;
+    line = **found;
+    ++number_;
+  }
+  if (keeps_points_whole_ && !splitter_.encoding().is_utf16() && may_have_influx_string(line)) {
+    rest = body.substr(static_cast<std::size_t>(line.data() - body.data()));
+    line = rest.substr(0, std::max(line.size(), influx_point_size(rest)));
+    rest.remove_prefix(line.size());
+    take_until(rest, "\n");
+  }
+  offset_ = body.size() - rest.size();
+  return std::optional(line);
+}
 
 std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptions& options, ServerRequest request,
                                                            const std::string& client) {

@@ -9,16 +9,53 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <variant>
 #include <vector>
 
 #include "appliance/intake/origin_counter.h"
+#include "appliance/intake/rows/line_splitter.h"
 #include "appliance/intake/source.h"
-#include "appliance/intake/sources/http/body_lines.h"
 #include "appliance/intake/sources/http/http_source_options.h"
+#include "crypto/text.h"
 #include "forwarder/encoding/influx_lines.h"
 
 namespace holdfast {
+
+// `holdfast send --lines` uses this header to put several messages into one request.
+// With it, each line of the body is stored as if it had come in a request of its own. The Idempotency-Key is
+// "ID#N" for the first line, and N rises with each line. The response then has the field "numbered".
+inline constexpr std::string_view kNumberedLinesHeader = "Holdfast-Numbered-Lines";
+
+// The N of an id "ID#N".
+inline std::optional<std::uint64_t> line_number_of(std::string_view id) {
+  constexpr std::size_t kMostDigits = 18;  // so that adding to it cannot overflow
+  const std::size_t mark = id.rfind('#');
+  if (mark == std::string_view::npos) return std::nullopt;
+  const std::string_view digits = id.substr(mark + 1);
+  return digits.size() > kMostDigits || digits.starts_with('0') ? std::nullopt : parse_decimal<std::uint64_t>(digits);
+}
+
+// Walks through the non-empty lines of a request's body, in constant memory. Pure.
+class BodyLines {
+ public:
+  // With `keeps_points_whole`, a line break in a string of InfluxDB's line protocol does not end a line.
+  explicit BodyLines(bool keeps_points_whole, const Charset& encoding = {})
+      : keeps_points_whole_(keeps_points_whole), splitter_(encoding) {}
+
+  // Each call must get the same body. Returns the next line in the body's encoding, or nothing at the end. An error
+  // means that the body is not text that can be split.
+  Result<std::optional<std::string_view>> next(std::string_view body);
+
+  // That of the line that next() has returned last, from 1.
+  std::size_t number() const { return number_; }
+  const LineSplitter& splitter() const { return splitter_; }
+
+ private:
+  bool keeps_points_whole_;
+  LineSplitter splitter_;
+  std::size_t offset_ = 0, number_ = 0;
+};
 
 class Submission {
  public:

@@ -2,8 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
-
 #include "forwarder/clients/nats/nats_storage.h"
 #include "forwarder/net/nats_url.h"
 

@@ -9,12 +9,35 @@
 
 #include "appliance/intake/source.h"
 #include "appliance/intake/sources/nats/nats_source_options.h"
-#include "appliance/intake/sources/nats/source_stall.h"
+#include "forwarder/clients/nats/nats_messages.h"
+#include "forwarder/net/bounded_call.h"
 
 namespace holdfast {
 
 // An acknowledgement subject for a sequence that no message has. The server would not reply for sequence 0.
 inline constexpr std::string_view kProbeSuffix = ".1.999999999999999999.0.0.0";
+
+// Detects a consumer that has messages waiting and makes no progress, whatever the cause. Pure; the caller holds the
+// lock.
+class StallDetector {
+ public:
+  explicit StallDetector(Nanoseconds limit) : limit_(limit) {}
+
+  // Takes the consumer's state as the server reports it.
+  void observe(const ConsumerInfo& consumer, Moment now);
+  // A new message arrived, or holdfast itself is applying back-pressure.
+  void reset() { last_.reset(); }
+  bool stalled() const { return last_ && waited_ >= allowed_; }
+
+ private:
+  struct Sample {
+    Moment at;
+    std::uint64_t floor = 0, unacknowledged = 0;
+  };
+  Nanoseconds limit_;
+  std::optional<Sample> last_;
+  Nanoseconds waited_{0}, allowed_{0};
+};
 
 std::string denial_text(std::string_view subject);
 

@@ -9,7 +9,7 @@
 #include "appliance/gateway/fleet/fleet_text.h"
 #include "appliance/gateway/fleet/fleet_updater.h"
 #include "appliance/gateway/fleet/fleet_web.h"
-#include "appliance/intake/listener/input_gaps.h"
+#include "appliance/intake/listener/listener_gate.h"
 #include "appliance/service/status/report_memo.h"
 #include "appliance/service/web/page_summary.h"
 #include "forwarder/bundle/health_report.h"

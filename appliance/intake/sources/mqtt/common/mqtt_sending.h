@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "appliance/intake/sender.h"
-#include "appliance/intake/source_preview.h"
+#include "appliance/intake/source_type.h"
 #include "forwarder/clients/mqtt/mqtt_connection.h"
 
 namespace holdfast {

@@ -20,7 +20,6 @@
 #include "appliance/intake/sources/mqtt/common/queue_probe.h"
 #include "appliance/intake/sources/mqtt/common/waited_times.h"
 #include "appliance/intake/sources/mqtt/subscriber/filter_copies.h"
-#include "appliance/intake/sources/mqtt/subscriber/session_losses.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_health.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_inbox.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_options.h"

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "appliance/intake/sources/mqtt/subscriber/session_losses.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
 #include "forwarder/settings/quantity.h"
 
@@ -17,6 +16,17 @@ constexpr int kQuickDisconnectsOfConflict = 3;
 // A session that ends sooner may not outlast a restart or an upgrade of the device.
 constexpr std::uint32_t kShortSessionSeconds = 3600;
 constexpr Nanoseconds kQos0WarningLasts = std::chrono::hours(24);  // so that a sensor with one reading a day keeps it
+
+constexpr const char* kForgottenDetail = "forgotten";
+constexpr const char* kAbandonedDetail = "abandoned";
+
+// What has happened, for the log and the alert. Not for Loss::none.
+const char* session_loss_text(SubscriberSession::Loss loss) {
+  if (loss == SubscriberSession::Loss::abandoned)
+    return "url or client_id has changed, or the source was replaced, so the previous session's messages are not "
+           "received";
+  return "the broker has forgotten the session, so messages that it had queued or received since are lost";
+}
 
 // Most sensors publish at QoS 0, so this leaves the device OK.
 Alert qos0_alert() {
@@ -30,6 +40,38 @@ Alert qos0_alert() {
 }
 
 }  // namespace
+
+void SessionLosses::note(SubscriberSession::Loss loss) {
+  if (loss == SubscriberSession::Loss::none) return;
+  const std::lock_guard lock(mutex_);
+  notice_.add(loss == SubscriberSession::Loss::abandoned ? kAbandonedDetail : kForgottenDetail);
+  (void)notice_.sync();  // the alert reports a failure
+}
+
+void SessionLosses::refresh() {
+  const std::lock_guard lock(mutex_);
+  (void)notice_.sync();
+}
+
+void SessionLosses::report(SourceStatus& status) const {
+  const std::lock_guard lock(mutex_);
+  status.counters["sessions_lost"] = notice_.count();
+  if (notice_.count() == 0) return;
+  Alert alert{"mqtt_session_lost", "", "a session was lost, with any queued messages", "", Health::attention, true};
+  const std::string latest = notice_.details().empty() ? std::string() : notice_.details().back();
+  if (latest == kForgottenDetail) {
+    alert.problem = session_loss_text(SubscriberSession::Loss::forgotten);
+    alert.action =
+        "turn on the broker's persistence, let it save often (Mosquitto's autosave_interval), and stop it cleanly. ";
+  } else if (latest == kAbandonedDetail) {
+    alert.problem = session_loss_text(SubscriberSession::Loss::abandoned);
+    alert.action = "to collect them, restore the previous settings for a while. ";
+  }
+  alert.safety = "records that reached the spool before are safe";
+  alert.action += notice_.how_to_clear();
+  alert.tally = notice_.tally();
+  status.alerts.push_back(std::move(alert));
+}
 
 SubscriberHealth::SubscriberHealth(const std::vector<std::string>& filters, std::string client_id)
     : client_id_(std::move(client_id)) {

@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -11,9 +12,29 @@
 #include "appliance/intake/source.h"
 #include "appliance/intake/sources/mqtt/common/qos0_losses.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_session.h"
+#include "appliance/intake/state/loss_notice.h"
 #include "forwarder/clients/mqtt/mqtt_packet.h"
 
 namespace holdfast {
+
+// The sessions that an MQTT subscriber has lost, with their counter and alert. The details of its LossNotice are
+// "forgotten" and "abandoned".
+//
+// Threads: any.
+class SessionLosses {
+ public:
+  SessionLosses(const std::string& state_dir, std::string_view source) : notice_(state_dir, source) {}
+
+  // Saves it. Call it before the session is saved, after which the loss cannot be detected again.
+  void note(SubscriberSession::Loss loss);
+  // Repeats a save that failed, and notices that an operator has cleared the alert. Call it about once a second.
+  void refresh();
+  void report(SourceStatus& status) const;
+
+ private:
+  mutable std::mutex mutex_;
+  LossNotice notice_;  // guarded by mutex_
+};
 
 class SubscriberHealth {
  public:

@@ -1,4 +1,4 @@
-// The configuration of a `type = "nats"` source that has `listen`.
+// A `type = "nats"` source that has `listen`: its configuration, and `holdfast send` for it.
 #pragma once
 
 #include <memory>
