@@ -1,6 +1,6 @@
 // Any bytes as the notifier's state, as a URL, and as the text that an alert quotes.
 #include "appliance/service/notify/notify_message.h"
-#include "appliance/service/notify/notify_url.h"
+#include "appliance/service/notify/notify_settings.h"
 #include "crypto/text.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"

@@ -10,7 +10,7 @@
 #include "appliance/cli/commands/key_rotate.h"
 #include "appliance/cli/tree/command_tree.h"
 #include "appliance/service/config/key_file.h"
-#include "appliance/service/config/service_user.h"
+#include "appliance/service/config/service_unit.h"
 #include "appliance/service/terminal/console.h"
 #include "spool/fs/path.h"
 #include "spool/fs/posix_path.h"

@@ -4,7 +4,7 @@
 
 #include "appliance/base/quoting.h"
 #include "appliance/cli/setup/init_config.h"
-#include "appliance/service/notify/notify_url.h"
+#include "appliance/service/notify/notify_settings.h"
 
 namespace holdfast {
 namespace {

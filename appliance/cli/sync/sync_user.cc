@@ -14,7 +14,7 @@
 #include "appliance/cli/client/source_survey.h"
 #include "appliance/cli/client/state_owner.h"
 #include "appliance/service/config/key_file.h"
-#include "appliance/service/config/service_user.h"
+#include "appliance/service/config/service_unit.h"
 #include "spool/fs/posix_file.h"
 
 namespace holdfast {

@@ -14,7 +14,6 @@
 #include "appliance/intake/drop_directory.h"
 #include "appliance/service/config/config_sections.h"
 #include "appliance/service/config/packaged_unit.h"
-#include "appliance/service/config/service_user.h"
 #include "appliance/service/config/source_files.h"
 #include "appliance/service/config/surroundings.h"
 #include "spool/fs/transient_path.h"

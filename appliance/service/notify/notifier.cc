@@ -1,25 +1,104 @@
 // The notifier's thread: it sends what the policy finds due, and saves the state. The callers' threads only take a lock
 // that is never held across a request or a write (N4).
-
 #include "appliance/service/notify/notifier.h"
 
 #include <atomic>
+#include <functional>
 #include <mutex>
+#include <optional>
+#include <thread>
 #include <utility>
 
 #include "appliance/base/progress.h"
 #include "appliance/base/worker.h"
 #include "appliance/service/config/feature_registry.h"
 #include "appliance/service/custody.h"
-#include "appliance/service/notify/notify_alert.h"
-#include "appliance/service/notify/notify_link.h"
+#include "appliance/service/notify/notify_sender.h"
+#include "forwarder/uplink/uplinks.h"
 
 namespace holdfast {
+
+class TargetLink;
+
 namespace {
 
 // A request that is abandoned may have arrived, and would then be repeated after the restart.
 constexpr Nanoseconds kFinishRequestWithin = std::chrono::seconds(1);
 constexpr Nanoseconds kUntilWoken = std::chrono::hours(24);
+
+constexpr std::int64_t kNotifyRequestBytes = 3000;  // beside its connection
+
+// Runs a request within the hours, the rate and the budget of the uplinks that [notify] lists (N6).
+//
+// Threads: one at a time.
+class NotifyLink {
+ public:
+  using Request = std::function<SendResult(const GoOn&)>;
+
+  // What `context` refers to outlives it.
+  NotifyLink(const Config& config, const NotifierContext& context);
+
+  // Nothing if no uplink allows it now, which is not a failure.
+  std::optional<SendResult> run(const Request& request, const GoOn& go_on);
+  // Of the last request.
+  bool was_metered() const { return was_metered_; }
+
+ private:
+  bool pay(const GoOn& go_on);
+
+  const Nanoseconds longest_wait_;
+  std::shared_ptr<TargetLink> link_;  // null without uplinks
+  bool was_metered_ = false;
+};
+
+NotifyLink::NotifyLink(const Config& config, const NotifierContext& context)
+    : longest_wait_(notify_settings(config)->timeout) {
+  if (notify_settings(config)->uplinks.empty() || context.uplinks == nullptr || context.state == nullptr) return;
+  std::vector<Uplink*> uplinks(notify_settings(config)->uplinks.size());
+  std::ranges::transform(notify_settings(config)->uplinks, uplinks.begin(),
+                         [&](const std::string& name) { return context.uplinks->find(name); });
+  std::erase(uplinks, nullptr);
+  std::vector<std::string> interfaces;
+  for (const UplinkConfig& uplink : config.uplinks) {
+    if (!uplink.interface.empty()) interfaces.push_back(uplink.interface);
+  }
+  const UplinkEnvironment environment{*context.state, system_clock(), system_network()};
+  link_ = std::make_shared<TargetLink>("[notify]", std::move(uplinks), std::move(interfaces), environment, false);
+}
+
+// It waits for its turn under the rate, but not for the budget.
+bool NotifyLink::pay(const GoOn& go_on) {
+  constexpr Nanoseconds kPoll = std::chrono::milliseconds(100);
+  for (const Nanoseconds deadline = Progress::now() + longest_wait_; Progress::now() < deadline && go_on();) {
+    const std::optional<Nanoseconds> wait = link_->begin_download(kNotifyRequestBytes);
+    if (!wait || *wait == Nanoseconds::max()) return false;
+    if (*wait == Nanoseconds(0)) return true;
+    std::this_thread::sleep_for(std::min(*wait, kPoll));
+  }
+  return false;
+}
+
+std::optional<SendResult> NotifyLink::run(const Request& request, const GoOn& go_on) {
+  if (!link_) return request(go_on);
+  // The first attempt may only reveal which uplink carries the route to the server.
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    const LinkChoice choice = link_->choose();
+    if (choice.uplink == nullptr) break;
+    link_->use(choice.uplink);
+    if (!pay(go_on)) break;
+    was_metered_ = choice.access.metered;
+    const ConnectScope scope(link_);
+    SendResult result = request([&] {
+      link_->monitor();
+      return go_on();
+    });
+    link_->end_download(kNotifyRequestBytes);
+    const bool was_denied = !result.failure.text.empty() && link_->denied_connection();
+    link_->disconnected();
+    if (!was_denied || attempt > 0) return result;
+  }
+  return std::nullopt;
+}
 
 ClockReading read_clocks(const Clock& clock) {
   static const std::string boot_id = system_boot_id();

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "appliance/base/alert.h"
 #include "appliance/service/control/feature.h"
 #include "appliance/service/notify/notify_settings.h"
 
@@ -15,6 +16,18 @@ namespace holdfast {
 class Uplinks;
 
 inline constexpr const char* kNotifyFile = "notify.state";
+
+// The warning about a message or a heartbeat that could not be sent.
+// `what` is "message" or "heartbeat".
+inline Alert notify_failed_alert(const std::string& what, const std::string& why, bool is_outage) {
+  return {"notify_failed",
+          what,
+          "a " + what + " of [notify] could not be sent: " + why,
+          "check its URL and the network with `holdfast notify test`. It is tried again later",
+          is_outage ? Health::waiting : Health::attention,
+          false,
+          "records are not affected"};
+}
 
 // note_alerts() sends what is due. end_sync() begins one attempt at it, and stop() abandons a request and saves the
 // state.

@@ -15,7 +15,7 @@
 #include <thread>
 
 #include "appliance/base/progress.h"
-#include "appliance/service/notify/notify_url.h"
+#include "appliance/service/notify/notify_settings.h"
 #include "crypto/secret.h"
 #include "crypto/text.h"
 #include "forwarder/clients/http/curl_handle.h"

@@ -4,11 +4,27 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "appliance/service/config/config.h"
+#include "spool/base/result.h"
 
 namespace holdfast {
+
+// The URL of a notification server, split into the address and the login. Pure.
+// All of it is a secret (N7).
+struct NotifyUrl {
+  std::string address;  // without the login
+  std::string host;     // in lower case
+  std::string user, password;
+  bool has_login = false, is_mail = false, is_loopback = false;
+};
+
+enum class MailUrl : std::uint8_t { refused, allowed };
+
+// The error is the rest of a sentence, and quotes nothing.
+Result<NotifyUrl> parse_notify_url(std::string_view text, MailUrl mail);
 
 enum class NotifyFormat : std::uint8_t { text, slack, discord, json };
 

@@ -3,20 +3,90 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 #include <set>
+#include <span>
 #include <utility>
 
 #include "appliance/service/refill/kept_search.h"
+#include "appliance/service/refill/refill_file.h"
 #include "appliance/service/refill/refill_rules.h"
-#include "appliance/service/refill/superseded_copies.h"
 #include "appliance/service/status/refill_answer.h"
 #include "forwarder/encoding/utc_time.h"
+#include "spool/spool.h"
 
 namespace holdfast {
 namespace {
 
 constexpr Nanoseconds kLongestCountAtStart = std::chrono::seconds(5);  // a reload waits for the command
 constexpr Nanoseconds kSyncProgressEvery = std::chrono::seconds(1);    // the ledger must remember what came since
+
+constexpr std::size_t kQuarantineRowsAtOnce = 1024;
+
+bool covers_period(const RefillPeriod& outer, const RefillPeriod& inner) {
+  // A period by delivery includes the records that were accepted in it, but not the reverse.
+  return outer.since <= inner.since && inner.until <= outer.until && (outer.by_delivery || !inner.by_delivery);
+}
+
+// `earlier` has the periods of the target's refills whose copies may be in the quarantine.
+Result<bool> is_superseded(Spool& spool, const QuarantinedRecord& row, const std::map<RefillId, RefillPeriod>& earlier,
+                           const RefillPeriod& delivered) {
+  const auto read = spool.read(row);
+  if (!read) return read.error();
+  const auto* record = std::get_if<OpenedRecord>(&*read);
+  if (record == nullptr || row.target == TargetNumber{}) return false;
+  const std::optional<Provenance>& first = record->body.envelope.provenance;
+  const auto refill = earlier.find(parse_copy_key(record->body.key).value_or(CopyKey()).refill);
+  if (!first || refill == earlier.end()) return false;
+  const auto route = spool.copy_route({row.target});
+  if (!route) return route.error();
+  // Of a record without a trusted time, only the period of its refill is known.
+  const Nanoseconds accepted(first->accepted.wall_ns);
+  const RefillPeriod period = first->accepted.clock_trusted ? RefillPeriod{accepted, accepted} : refill->second;
+  return row.route == *route && covers_period(delivered, period);  // (R278)
+}
+
+// Only the caller's thread quarantines records for their target, so none can have come between them.
+Result<void> drop_neighbours(Spool& spool, std::span<const QuarantinedRecord> rows) {
+  if (rows.empty()) return {};
+  RecordFilter filter;
+  filter.target = rows.front().target;
+  filter.after = rows.front().sequence - 1;
+  filter.through = rows.back().sequence;
+  filter.at_most = rows.size();
+  HOLDFAST_TRY(spool.drop_quarantined(filter, false));
+  return {};
+}
+
+// Removes the rejected copies of earlier refills once a later one has delivered their records (RULES.md).
+// `done` is one of `refills`, and has that state. Call it on its target's thread.
+// Errors are the spool's, and the call can be repeated.
+Result<void> drop_superseded_copies(Spool& spool, const StoredRefill& done, std::span<const StoredRefill> refills) {
+  std::map<RefillId, RefillPeriod> earlier;
+  for (const StoredRefill& refill : refills) {
+    if (refill.state == RefillState::incomplete && refill.target == done.target && refill.sent < refill.committed)
+      earlier.emplace(refill.id, refill.period);
+  }
+  for (Sequence after = 0; !earlier.empty();) {
+    const auto rows = spool.list_quarantine(after, kQuarantineRowsAtOnce);
+    if (!rows) return rows.error();
+    if (rows->empty()) break;
+    // Each deletion also rewrites files, so neighbours go together.
+    std::span<const QuarantinedRecord> run;
+    for (const QuarantinedRecord& row : *rows) {
+      const auto goes = is_superseded(spool, row, earlier, done.period);
+      if (!goes) return goes.error();
+      if (*goes) {
+        run = {run.empty() ? &row : run.data(), run.size() + 1};
+      } else {
+        HOLDFAST_TRY(drop_neighbours(spool, std::exchange(run, {})));
+      }
+    }
+    HOLDFAST_TRY(drop_neighbours(spool, run));
+    after = rows->back().sequence;
+  }
+  return {};
+}
 
 bool is_unfinished(const StoredRefill& refill) {
   return !has_ended(refill.state);

@@ -1,10 +1,10 @@
 #include "appliance/service/refill/refill_sender.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "appliance/service/status/spool_use.h"
 #include "crypto/digest.h"
+#include "forwarder/encoding/file_piece.h"
 
 namespace holdfast {
 namespace {
@@ -17,6 +17,14 @@ constexpr double kFullestForCopies = 0.8;
 constexpr std::uint64_t kWindowsPerFreeSpace = 4;
 constexpr std::uint64_t kMostQuarantinedCopies = 1000;                // a full quarantine would block new messages
 constexpr Nanoseconds kRecountCopiesEvery = std::chrono::minutes(1);  // a damaged copy leaves without notice
+
+std::optional<Piece> piece_in(const DueRecord& record) {
+  return is_piece(record.envelope) ? parse_piece(record.envelope) : std::nullopt;
+}
+
+std::string refilled_file_key(const DueRecord& record, const Piece& piece) {
+  return piece.file.id + record.site("");
+}
 
 std::uint64_t loss_mark_of(const SpoolStatus& spool) {
   return (std::uint64_t{crc32c(as_bytes(spool.era))} << 32) + spool.totals.lost;
@@ -53,6 +61,40 @@ Arrival copy_of(DueRecord record, RefillId id, RouteNumber route, const std::str
 }
 
 }  // namespace
+
+// A cancelled file needs none.
+bool RefilledFiles::FileSeen::has_data() const {
+  return is_cancelled || std::ranges::find(pieces, false) == pieces.end();
+}
+
+void RefilledFiles::note(const DueRecord& record) {
+  const auto piece = piece_in(record);
+  if (!piece) return;
+  FileSeen& file = files_[refilled_file_key(record, *piece)];
+  file.pieces.resize(piece->file.count());
+  if (piece->kind == PieceKind::data) file.pieces[piece->number - 1] = true;
+  file.has_end = file.has_end || piece->kind == PieceKind::end;
+  file.is_cancelled = file.is_cancelled || piece->kind == PieceKind::cancel;
+}
+
+bool RefilledFiles::are_all_whole() const {
+  return std::ranges::all_of(files_, [](const auto& entry) {
+    return entry.second.has_data() && (entry.second.has_end || entry.second.is_cancelled);
+  });
+}
+
+bool RefilledFiles::lacks_data_for(const DueRecord& record) const {
+  const auto piece = piece_in(record);
+  const auto file = piece ? files_.find(refilled_file_key(record, *piece)) : files_.end();
+  return file != files_.end() && !file->second.has_data();
+}
+
+bool RefilledFiles::is_early_end(const DueRecord& record) const {
+  const auto piece = piece_in(record);
+  if (!piece || piece->kind != PieceKind::end) return false;
+  const auto file = files_.find(refilled_file_key(record, *piece));
+  return file == files_.end() || !file->second.has_data();
+}
 
 // A record without a route may have been the target's, under a source or subject that has since been renamed.
 Result<KeptPage> RefillSender::read_page(KeptCursor& cursor, std::size_t records, std::size_t bytes) {

@@ -4,7 +4,9 @@
 #include <utility>
 
 #include "appliance/base/progress.h"
-#include "appliance/service/web/history_file.h"
+#include "spool/fs/path.h"
+#include "spool/fs/posix_path.h"
+#include "spool/fs/state_file.h"
 
 namespace holdfast {
 namespace {
@@ -19,6 +21,18 @@ constexpr Nanoseconds kFirstSave = std::chrono::seconds(2);
 constexpr Nanoseconds kSaveInterval = std::chrono::minutes(15);
 
 }  // namespace
+
+BacklogHistory load_history(const std::string& path) {
+  const auto directory = open_directory_of_file(path);
+  Bytes bytes = BacklogHistory().encode();
+  if (!directory || !read_range(**directory, last_name(path), 0, bytes.size(), bytes)) return {};
+  return BacklogHistory::decode(bytes).value_or(BacklogHistory());
+}
+
+Result<void> save_history(const std::string& path, const BacklogHistory& history) {
+  const auto directory = open_directory_of_file(path);
+  return directory ? overwrite_file(**directory, last_name(path), history.encode(), FileSync::none) : directory.error();
+}
 
 StatusSampler::StatusSampler(std::function<ApplianceStatus()> read, std::string history_path, Log& log,
                              Activity* activity)

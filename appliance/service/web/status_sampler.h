@@ -15,8 +15,16 @@
 #include "appliance/base/worker.h"
 #include "appliance/service/status/appliance_status.h"
 #include "appliance/service/web/backlog_history.h"
+#include "spool/base/result.h"
 
 namespace holdfast {
+
+// The backlog's history outlasts restarts in a file of one block. It is overwritten in place and never synced, so it
+// costs the flash little and can still be written on a full disk. A torn or missing file only empties the chart.
+//
+// Empty if the file is missing or damaged.
+BacklogHistory load_history(const std::string& path);
+Result<void> save_history(const std::string& path, const BacklogHistory& history);
 
 struct StatusSample {
   ApplianceStatus status;

@@ -8,8 +8,8 @@
 #include <fstream>
 
 #include "appliance/cli/demo/child_process.h"
-#include "appliance/service/web/history_file.h"
 #include "appliance/service/web/html.h"
+#include "appliance/service/web/status_sampler.h"
 #include "tests/integration/scene.h"
 #include "tests/support/net/free_port.h"
 #include "tests/support/temporary_directory.h"

@@ -13,7 +13,7 @@
 #include "appliance/cli/setup/option_error.h"
 #include "appliance/cli/setup/target_options.h"
 #include "appliance/intake/state/source_ids.h"
-#include "appliance/service/config/service_user.h"
+#include "appliance/service/config/service_unit.h"
 
 namespace holdfast {
 namespace {

@@ -5,7 +5,6 @@
 #include <fstream>
 
 #include "appliance/service/carry/carried_parts.h"
-#include "appliance/service/carry/receipt_tally.h"
 #include "appliance/service/carry/stick_loader.h"
 #include "crypto/text.h"
 #include "tests/support/sim/simulated_clock.h"

@@ -5,7 +5,7 @@
 
 #include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/service/notify/notify_message.h"
-#include "appliance/service/notify/notify_url.h"
+#include "appliance/service/notify/notify_settings.h"
 #include "crypto/text.h"
 #include "tests/support/seed.h"
 #include "tests/support/sim/simulated_file_system.h"

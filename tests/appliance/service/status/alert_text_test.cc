@@ -29,7 +29,7 @@
 #include "appliance/intake/sources/nats/removal_watch.h"
 #include "appliance/intake/sources/nats/source_health.h"
 #include "appliance/service/carry/carry_service.h"
-#include "appliance/service/notify/notify_alert.h"
+#include "appliance/service/notify/notifier.h"
 #include "appliance/service/status/appliance_status.h"
 #include "appliance/service/status/loss_alerts.h"
 #include "appliance/service/status/source_silences.h"
