@@ -3,12 +3,13 @@
 #include <pthread.h>
 
 #include <algorithm>
-#include <map>
 #include <utility>
 
 #include "appliance/base/alert_texts.h"
 #include "appliance/gateway/fleet_notes.h"
+#include "crypto/text.h"
 #include "forwarder/bundle/receipt.h"
+#include "forwarder/bundle/refusal.h"
 #include "forwarder/bundle/reply.h"
 
 namespace holdfast {
@@ -17,6 +18,14 @@ namespace {
 constexpr std::size_t kReceivedBookkeeping = 512;  // its entries in the queue and in the request server
 constexpr Nanoseconds kOpenBound = std::chrono::minutes(1);
 constexpr Nanoseconds kFinishBundlesLimit = std::chrono::seconds(5);
+
+// A smaller attempt costs about as much as a probe, and its receipt names the cause to devices of any version.
+constexpr std::size_t kCostlyAttemptBytes = 1024;
+
+// In each period a code is logged once for each device, and for so many devices.
+constexpr Nanoseconds kRefusalLogPeriod = std::chrono::minutes(1);
+constexpr std::size_t kMostLoggedDevices = 10;
+constexpr std::size_t kMostRecentEnrolled = 20, kMostRecentUnknown = 5;
 
 // Its body. Empty unless the bundle asks for the time, and the gateway knows it.
 std::optional<Bytes> time_answer_to(const AuthenticBundle& bundle, const Clock& clock, bool is_busy) {
@@ -28,6 +37,101 @@ std::optional<Bytes> time_answer_to(const AuthenticBundle& bundle, const Clock& 
 }
 
 }  // namespace
+
+RefusalLog::RefusalLog(Log& log) : log_(log) {
+  for (const Code& code : bundle_codes()) {
+    if (!std::string_view(code.code).starts_with("receipt_")) tallies_.try_emplace(code.code);
+  }
+}
+
+std::optional<std::uint64_t> RefusalLog::admit(Tally& tally, RecentRefusal refusal) {
+  const Nanoseconds now = Progress::now();
+  const KeyId device = refusal.device.value_or(KeyId{});
+  const std::uint64_t count = refusal.count;
+  std::vector<Recent>& list = refusal.site.empty() ? unknown_ : enrolled_;
+  const auto earlier = std::ranges::find_if(list, [&](const Recent& one) {
+    return one.refusal.device == refusal.device && one.refusal.code == refusal.code;
+  });
+  if (earlier != list.end()) {
+    refusal.count += earlier->refusal.count;
+    list.erase(earlier);
+  } else if (list.size() == (refusal.site.empty() ? kMostRecentUnknown : kMostRecentEnrolled)) {
+    list.erase(list.begin());
+  }
+  list.push_back({std::move(refusal), now});
+
+  tally.count += count;
+  if (now >= tally.period_ends) {
+    tally.period_ends = now + kRefusalLogPeriod;
+    tally.logged.clear();
+  }
+  if (tally.logged.size() < kMostLoggedDevices && tally.logged.insert(device).second)
+    return std::exchange(tally.unlogged, 0);
+  tally.unlogged += count;
+  return std::nullopt;
+}
+
+void RefusalLog::note_rejected(Reason reason, const KeyId& device, const std::string& site, std::uint64_t records) {
+  const std::string_view code = reason_text(reason);
+  std::unique_lock lock(mutex_);
+  const auto unlogged = admit(rejections_[code], {code, true, device, site, "", records});
+  lock.unlock();
+  if (!unlogged) return;
+  log_.warning(
+      "a target rejected a device's records",
+      {{"reason", OwnWords{code}}, {"site", ConfigName{site}}, {"records", records}, {"not_logged", *unlogged}});
+}
+
+std::vector<RecentRefusal> RefusalLog::recent() const {
+  const std::lock_guard lock(mutex_);
+  const Nanoseconds now = Progress::now();
+  std::vector<RecentRefusal> all;
+  all.reserve(enrolled_.size() + unknown_.size());
+  for (const std::vector<Recent>* list : {&enrolled_, &unknown_}) {
+    for (auto one = list->rbegin(); one != list->rend(); ++one) all.emplace_back(one->refusal).age = now - one->at;
+  }
+  return all;
+}
+
+void RefusalLog::note(const char* code, const std::optional<KeyId>& device, const std::string& site,
+                      const std::string& claimed_site, std::string_view why) {
+  std::unique_lock lock(mutex_);
+  const auto unlogged = admit(tallies_[code], {code, false, device, site, std::string(why), 1});
+  lock.unlock();
+  if (!unlogged) return;
+  const std::string key = device ? to_hex(*device) : "";
+  log_.warning("refused a device's records", {{"code", OwnWords{code}},
+                                              {"site", ConfigName{site}},
+                                              {"bundle_site", ConfigName{claimed_site}},
+                                              {"key", OwnWords{key}},
+                                              {"why", OwnWords{why.empty() ? code_text(code) : why}},
+                                              {"not_logged", *unlogged}});
+}
+
+RefusalCounts RefusalLog::counts() const {
+  RefusalCounts counts;
+  const std::lock_guard lock(mutex_);
+  for (const auto& [code, tally] : tallies_) counts.emplace(code, tally.count);
+  return counts;
+}
+
+void ProbeRefusals::note(const AuthenticBundle& bundle, std::span<const Outcome> outcomes) {
+  if (std::ranges::count(outcomes, OutcomeKind::hold_target, &Outcome::kind) == 0) return;
+  std::size_t bytes = 0;
+  for (const DueRecord& record : bundle.content.records) bytes += record.envelope.payload.size();
+  const std::lock_guard lock(mutex_);
+  if (bytes >= kCostlyAttemptBytes) held_[bundle.channel.device()] = {};
+}
+
+bool ProbeRefusals::refuses(const KeyId& device, const std::optional<Outcome>& outage) {
+  const std::lock_guard lock(mutex_);
+  const auto found = held_.find(device);
+  if (found == held_.end()) return false;
+  if (outage && found->second.empty()) found->second = outage->state;
+  if (outage && found->second == outage->state) return true;
+  held_.erase(found);
+  return false;
+}
 
 Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator, std::shared_ptr<BundleSink> sink,
                  FleetService& fleet, Log& log, RefillCustody custody)

@@ -5,30 +5,104 @@
 #pragma once
 
 #include <atomic>
+#include <cstdint>
+#include <map>
+#include <mutex>
 #include <optional>
+#include <set>
+#include <span>
 #include <string>
+#include <string_view>
 #include <thread>
 #include <vector>
 
 #include "appliance/base/alert.h"
 #include "appliance/base/http/certificate_watch.h"
+#include "appliance/base/log.h"
 #include "appliance/base/progress.h"
+#include "appliance/gateway/devices/authenticator.h"
 #include "appliance/gateway/devices/claim_receiver.h"
 #include "appliance/gateway/devices/shared_key_sites.h"
 #include "appliance/gateway/fleet/fleet_service.h"
 #include "appliance/gateway/outbox/outbox_service.h"
 #include "appliance/gateway/parts/part_service.h"
-#include "appliance/gateway/probe_refusals.h"
 #include "appliance/gateway/refill/site_refill_service.h"
-#include "appliance/gateway/refusal_log.h"
 #include "appliance/gateway/transport/bundle_queue.h"
 #include "appliance/gateway/transport/bundle_sink.h"
 #include "appliance/gateway/transport/gateway_readiness.h"
-#include "appliance/gateway/transport/request_servers.h"
+#include "appliance/gateway/transport/request_server.h"
 #include "appliance/gateway/transport/sink_status.h"
 #include "appliance/service/config/gateway_config.h"
+#include "crypto/key_pair.h"
+#include "spool/record/reason.h"
 
 namespace holdfast {
+
+using RefusalCounts = std::map<std::string_view, std::uint64_t>;  // by code
+
+// The refusals of one sender with one code.
+struct RecentRefusal {
+  std::string_view code;  // for a rejection, its reason
+  bool is_rejection = false;
+  std::optional<KeyId> device;
+  std::string site, why;    // may be empty
+  std::uint64_t count = 0;  // of bundles, or of rejected records
+  Nanoseconds age{0};       // of the last
+};
+
+// Counts what a gateway refuses and what its targets reject, and logs it at a bounded rate. A line never has a subject.
+// Threads: any.
+class RefusalLog {
+ public:
+  explicit RefusalLog(Log& log);
+
+  // `code` is one of bundle_codes(). `site` is empty for a device that is not enrolled. `why` replaces the code's
+  // text.
+  void note(const char* code, const std::optional<KeyId>& device, const std::string& site,
+            const std::string& claimed_site = {}, std::string_view why = {});
+  // A target has rejected so many of the device's records.
+  void note_rejected(Reason reason, const KeyId& device, const std::string& site, std::uint64_t records);
+  // The latest few, those of enrolled devices first. Unknown keys cannot displace those.
+  std::vector<RecentRefusal> recent() const;
+  // Of bundles, for every code.
+  RefusalCounts counts() const;
+
+ private:
+  struct Tally {
+    std::uint64_t count = 0, unlogged = 0;
+    Nanoseconds period_ends{0};
+    std::set<KeyId> logged{};  // in this period
+  };
+
+  struct Recent {
+    RecentRefusal refusal;
+    Nanoseconds at{0};
+  };
+
+  // Counts it. If it is to be logged, returns how many were not logged before it.
+  std::optional<std::uint64_t> admit(Tally& tally, RecentRefusal refusal);
+
+  Log& log_;
+  mutable std::mutex mutex_;
+  std::map<std::string_view, Tally> tallies_, rejections_;
+  std::vector<Recent> enrolled_, unknown_;  // the latest last
+};
+
+// Decides when a gateway refuses a device's empty bundle, with which the device asks whether an outage has ended. If it
+// were confirmed, the device would upload records again, only to hear the same hold.
+//
+// Threads: any. It has at most one entry for each enrolled device.
+class ProbeRefusals {
+ public:
+  void note(const AuthenticBundle& bundle, std::span<const Outcome> outcomes);
+  // `outage` is BundleSink::outage_for(). When its cause changes, a probe passes, so that the device learns the new
+  // one.
+  bool refuses(const KeyId& device, const std::optional<Outcome>& outage);
+
+ private:
+  std::mutex mutex_;
+  std::map<KeyId, std::string_view> held_;  // the code of the outage; empty until the first refusal
+};
 
 struct GatewayStatus {
   std::vector<RequestServer::State> transports;

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <set>
 
-#include "appliance/gateway/balance/checkpoints.h"
-#include "appliance/gateway/balance/spool_history.h"
 #include "appliance/service/status/loss_alerts.h"
 #include "forwarder/partial_report.h"
 
@@ -13,6 +11,27 @@ namespace {
 
 constexpr Nanoseconds kLongestReportDelay = std::chrono::minutes(10);  // over a link
 constexpr Nanoseconds kHubAbsentAfter = 6 * kRenewHubEntryEvery;
+
+bool is_same_epoch(const DeviceHealth& one, const DeviceHealth& other) {
+  return one.totals && other.totals && one.totals->spool == other.totals->spool &&
+         one.totals->epoch == other.totals->epoch;
+}
+
+bool has_lower_total(const SpoolTotals& totals, const SpoolTotals& other) {
+  const std::optional<ConfirmedCount>&count = totals.confirmed, &other_count = other.confirmed;
+  return totals.taken < other.taken ||
+         (count && other_count && count->series == other_count->series && count->records < other_count->durable);
+}
+
+// Two reports of one spool are compared by the counts that never fall (RULES.md, B2).
+// Whether `report` has a lower count than `other`. It is then either the earlier one, or from a restored spool.
+bool is_behind(const DeviceHealth& report, const DeviceHealth& other) {
+  const ReportStamp own = report.stamp.value_or(ReportStamp()), theirs = other.stamp.value_or(ReportStamp());
+  const bool has_stamps = own.spool != 0 && theirs.spool != 0;
+  if (has_stamps && own.next_sequence < theirs.next_sequence) return true;
+  if (!report.totals || !other.totals || !is_same_epoch(report, other)) return false;
+  return (has_stamps && own.run < theirs.run) || has_lower_total(*report.totals, *other.totals);
+}
 
 std::uint64_t epoch_id(const SpoolTotals& totals) {
   return std::uint64_t{totals.spool} << 16 | totals.epoch;
@@ -227,6 +246,13 @@ DeviceBound reported_bound(const ReceivedReport& report, const ReceivedReport* p
 }
 
 }  // namespace
+
+bool has_diverged(const DeviceHealth& one, const DeviceHealth& other) {
+  if (!one.stamp || !other.stamp || !is_same_epoch(one, other)) return false;
+  // One run has one directory.
+  if (one.stamp->run == other.stamp->run && one.stamp->spool != other.stamp->spool) return true;
+  return is_behind(one, other) && is_behind(other, one);
+}
 
 // An untrusted clock that agrees with the hub's is as good, because the records have its times.
 Nanoseconds made_at(const ReceivedReport& report) {

@@ -5,12 +5,16 @@
 #include <optional>
 
 #include "appliance/gateway/balance/site_balance.h"
+#include "forwarder/device_health.h"
 
 namespace holdfast {
 
 // B9: the device's alert during a silence, and the one loss that stands for both that and its end.
 inline constexpr const char *kSilentNow = "source_silent", *kSilenceLoss = "source_was_silent";
 inline constexpr Nanoseconds kExtendSilenceEvery = std::chrono::hours(1);  // each time takes a synced write
+
+// Whether neither report can have followed the other. That proves a restore, in whichever order they arrive.
+bool has_diverged(const DeviceHealth& one, const DeviceHealth& other);
 
 struct ReceivedReport {
   const DeviceHealth& health;

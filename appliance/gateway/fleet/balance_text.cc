@@ -7,7 +7,6 @@
 #include <functional>
 #include <utility>
 
-#include "appliance/gateway/fleet/alert_phrases.h"
 #include "appliance/gateway/fleet/fleet_text.h"
 #include "appliance/service/status/refill_answer.h"
 #include "appliance/service/status/status_text.h"

@@ -13,7 +13,7 @@
 #include <string_view>
 #include <vector>
 
-#include "appliance/gateway/balance/checkpoints.h"
+#include "appliance/gateway/balance/site_balance.h"
 #include "appliance/gateway/fleet/fleet_store.h"
 #include "appliance/gateway/fleet/fleet_updater.h"
 

@@ -4,12 +4,21 @@
 #include <map>
 #include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
+#include "appliance/base/alert.h"
 #include "appliance/base/json_stream.h"
 #include "appliance/gateway/fleet/fleet_view.h"
 
 namespace holdfast {
+
+// A clause about a device that reports this alert: "its disk is slow".
+std::string device_alert_phrase(std::string_view code);
+// Whether the gateway itself gives this code, and not one of its targets.
+bool is_gateway_code(std::string_view code);
+// The cause and the remedy of a code with which a gateway refuses or holds records, for the gateway's operator.
+Alert explain_refusal(std::string_view code);
 
 // The output of `holdfast fleet --json`. The verdicts are for the time `until`, if there is one.
 Json fleet_answer(const FleetView& view, std::optional<Nanoseconds> until = {});

@@ -15,10 +15,12 @@
 
 #include "appliance/gateway/balance/site_balance.h"
 #include "appliance/gateway/fleet/contact_queue.h"
-#include "appliance/gateway/fleet/report_order.h"
+#include "appliance/gateway/fleet/fleet_entry.h"
 #include "forwarder/outcome.h"
 
 namespace holdfast {
+
+enum class ReportAge : std::uint8_t { older, same, newer };
 
 // What became of one record.
 struct FleetOutcome {

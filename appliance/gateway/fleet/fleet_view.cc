@@ -10,7 +10,6 @@
 #include <utility>
 
 #include "appliance/gateway/balance/report_balance.h"
-#include "appliance/gateway/fleet/alert_phrases.h"
 #include "appliance/gateway/fleet/fleet_text.h"
 #include "appliance/service/status/device_report.h"
 #include "forwarder/partial_report.h"

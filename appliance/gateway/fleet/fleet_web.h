@@ -1,4 +1,4 @@
-// The fleet on a gateway's page and in its metrics. Pure.
+// The fleet and its sites' balances on a gateway's page and in its metrics. Pure.
 #pragma once
 
 #include <string>

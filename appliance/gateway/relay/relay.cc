@@ -1,5 +1,7 @@
 #include "appliance/gateway/relay/relay.h"
 
+#include <pthread.h>
+
 #include <algorithm>
 #include <future>
 #include <iterator>
@@ -7,6 +9,7 @@
 #include <utility>
 
 #include "appliance/base/progress.h"
+#include "appliance/gateway/relay/relay_job.h"
 #include "appliance/gateway/relay/relay_target.h"
 #include "appliance/service/screen/query_screen.h"
 #include "forwarder/clients/pieces/piece_filter.h"
@@ -17,6 +20,10 @@ namespace holdfast {
 namespace {
 
 constexpr Nanoseconds kRetiredEndWait = std::chrono::seconds(2);  // after its interruption
+
+// A target that is silent only about some records has this long to respond to a new one.
+constexpr Nanoseconds kSilentTargetsChance = std::chrono::seconds(1);
+constexpr Nanoseconds kEarlyAnswerInterval = std::chrono::milliseconds(200);
 
 // One target's records of a bundle.
 struct TargetItems {
@@ -61,6 +68,65 @@ Relay::Done offer_to_optional(std::span<const std::shared_ptr<RelayTarget>> targ
 }
 
 }  // namespace
+
+void OpenJobs::add(const AuthenticBundle& bundle, const std::shared_ptr<RelayJob>& job) {
+  const auto [first, last] = std::ranges::minmax_element(bundle.content.records, {}, &DueRecord::sequence);
+  const std::lock_guard lock(mutex_);
+  entries_.emplace(bundle.channel.device(), Entry{job, first->sequence, last->sequence});
+  if (entries_.size() < sweep_at_) return;
+  std::erase_if(entries_, [](const auto& entry) { return entry.second.job.expired(); });
+  sweep_at_ = 2 * entries_.size() + kSpareEntries;
+}
+
+void OpenJobs::prepare_for(const AuthenticBundle& bundle) {
+  std::vector<std::weak_ptr<RelayJob>> overlapping;
+  {
+    const std::lock_guard lock(mutex_);
+    for (auto [next, end] = entries_.equal_range(bundle.channel.device()); next != end; ++next) {
+      const Entry& entry = next->second;
+      const auto is_in_range = [&](const DueRecord& one) {
+        return one.sequence >= entry.first && one.sequence <= entry.last;
+      };
+      if (!entry.job.expired() && std::ranges::any_of(bundle.content.records, is_in_range))
+        overlapping.push_back(entry.job);
+    }
+  }
+  for (const auto& weak : overlapping) {
+    if (const std::shared_ptr<RelayJob> job = weak.lock()) job->expect_repeat();
+  }
+}
+
+EarlyAnswers::EarlyAnswers() : thread_([this](const std::stop_token& stop) { run(stop); }) {
+  (void)::pthread_setname_np(thread_.native_handle(), "early answers");
+}
+
+void EarlyAnswers::watch(const std::shared_ptr<RelayJob>& job, bool may_be_repeated) {
+  const std::lock_guard lock(mutex_);
+  added_.push_back({job, Progress::now() + kSilentTargetsChance, may_be_repeated});
+  if (added_.size() == 1) changed_.notify_one();
+}
+
+void EarlyAnswers::run(const std::stop_token& stop) {
+  std::vector<Watched> watched;
+  while (!stop.stop_requested()) {
+    {
+      std::unique_lock lock(mutex_);
+      if (watched.empty()) changed_.wait(lock, stop, [this] { return !added_.empty(); });
+      changed_.wait_for(lock, stop, kEarlyAnswerInterval, [] { return false; });
+      watched.insert(watched.end(), added_.begin(), added_.end());
+      added_.clear();
+    }
+    const Nanoseconds now = Progress::now();
+    for (Watched& one : watched) {
+      if (now < one.from || !std::exchange(one.may_be_repeated, false)) continue;
+      if (const std::shared_ptr<RelayJob> job = one.job.lock()) job->expect_repeat();
+    }
+    std::erase_if(watched, [now](const Watched& one) {
+      const std::shared_ptr<RelayJob> job = one.job.lock();
+      return job == nullptr || (now >= one.from && job->answer_if_only_silent_remain(now));
+    });
+  }
+}
 
 Relay::Relay(const Config& config, RelayMode mode, MakeTarget make, PrepareThread prepare)
     : mode_(mode), make_(std::move(make)), prepare_(std::move(prepare)) {

@@ -3,33 +3,84 @@
 //
 // A record is accepted only if every required target of its route accepted it. A hold or retry beats a rejection. A
 // subject that is forbidden or has no route is hold_lane. Optional targets never delay or change an outcome. In live
-// mode, required targets do not hold each other up (shared_records.h).
+// mode, required targets do not hold each other up (relay_job.h).
 //
 // Threads: any.
 #pragma once
 
+#include <condition_variable>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <set>
 #include <span>
+#include <stop_token>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "appliance/gateway/devices/authenticator.h"
-#include "appliance/gateway/relay/early_answers.h"
 #include "appliance/gateway/relay/late_outcomes.h"
 #include "appliance/gateway/relay/missed_records.h"
-#include "appliance/gateway/relay/open_jobs.h"
 #include "appliance/gateway/transport/bundle_sink.h"
 #include "appliance/gateway/transport/sink_status.h"
 #include "appliance/service/config/config.h"
+#include "spool/base/clock.h"
 
 namespace holdfast {
 
 class QueryScreen;
+class RelayJob;
 class RelayTarget;
+
+// The jobs in progress, so that a record which is resent at once can join its delivery. Threads: any.
+class OpenJobs {
+ public:
+  void add(const AuthenticBundle& bundle, const std::shared_ptr<RelayJob>& job);
+  // Calls RelayJob::expect_repeat() of the device's jobs whose range of sequences has one of this bundle's.
+  void prepare_for(const AuthenticBundle& bundle);
+
+ private:
+  static constexpr std::size_t kSpareEntries = 64;
+
+  struct Entry {
+    std::weak_ptr<RelayJob> job;
+    Sequence first = 0, last = 0;
+  };
+
+  std::mutex mutex_;
+  std::multimap<KeyId, Entry> entries_;
+  std::size_t sweep_at_ = kSpareEntries;  // entries; those of ended jobs are then removed
+};
+
+// A thread that answers a bundle while a silent target still has its records, if other targets have them already or
+// serve other routes (RelayJob::answer_if_only_silent_remain). A device sends little more until it has a receipt, so
+// the working targets would otherwise wait for each timeout of the silent one.
+//
+// It also calls RelayJob::expect_repeat() for a bundle that takes a second, so quick ones cost no digests. Threads:
+// any.
+class EarlyAnswers {
+ public:
+  EarlyAnswers();
+
+  void watch(const std::shared_ptr<RelayJob>& job, bool may_be_repeated);
+
+ private:
+  struct Watched {
+    std::weak_ptr<RelayJob> job;
+    Nanoseconds from{0};
+    bool may_be_repeated = false;
+  };
+
+  void run(const std::stop_token& stop);
+
+  std::mutex mutex_;
+  std::condition_variable_any changed_;
+  std::vector<Watched> added_;
+  std::jthread thread_;
+};
 
 enum class RelayMode : std::uint8_t {
   // Passes on what the targets report; the caller must judge rejections itself. A target that keeps failing as a whole

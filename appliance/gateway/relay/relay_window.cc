@@ -16,7 +16,39 @@ constexpr std::size_t kMostPlaces = 16384;
 constexpr std::size_t kPlacesForUrgent = 8192;
 constexpr Nanoseconds kSlowRelayedRecord = std::chrono::seconds(3);
 
+constexpr Nanoseconds kFirstLanePause = std::chrono::seconds(5), kLongestLanePause = std::chrono::minutes(5);
+// Not on success: other records of the subject may be accepted before each timeout.
+constexpr Nanoseconds kLanePauseForgottenAfter = std::chrono::minutes(10);
+constexpr std::size_t kMostLanePauses = 16384;
+
+// A NATS target reports the last two only after it has waited for a better response.
+bool follows_timeout(const Outcome& outcome) {
+  if (outcome.kind == OutcomeKind::hold_target || outcome.retry_after) return false;
+  const std::string_view code = outcome.state;
+  return code == "no_answer" || code == "not_a_stream" || code == "wrong_stream";
+}
+
 }  // namespace
+
+void LanePauses::note(const KeyId& device, std::string_view subject, const Outcome& outcome, Nanoseconds now) {
+  if (!follows_timeout(outcome)) return;
+  if (pauses_.size() >= kMostLanePauses) pauses_.clear();
+  Pause& pause = pauses_[{device, std::hash<std::string_view>()(subject)}];
+  if (now < pause.until) return;  // it was sent before the pause
+  if (now - pause.until > kLanePauseForgottenAfter) pause.length = Nanoseconds(0);
+  pause.length = std::clamp(2 * pause.length, kFirstLanePause, kLongestLanePause);
+  pause.until = now + pause.length;
+  pause.outcome = outcome;
+}
+
+std::optional<Outcome> LanePauses::outcome_for(const KeyId& device, std::string_view subject, Nanoseconds now) const {
+  if (pauses_.empty()) return std::nullopt;
+  const auto found = pauses_.find({device, std::hash<std::string_view>()(subject)});
+  if (found == pauses_.end() || now >= found->second.until) return std::nullopt;
+  Outcome outcome = found->second.outcome;
+  outcome.retry_after = found->second.until - now;
+  return outcome;
+}
 
 RelayWindow::RelayWindow(std::size_t most_records, std::size_t most_bytes, Observer observer, const LanePauses& pauses)
     : most_records_(most_records), most_bytes_(most_bytes), observer_(std::move(observer)), pauses_(pauses) {

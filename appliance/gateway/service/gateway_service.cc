@@ -1,19 +1,28 @@
 #include "appliance/gateway/service/gateway_service.h"
 
 #include <fmt/format.h>
+#include <pthread.h>
 #include <sched.h>
 #include <signal.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <cstdint>
 #include <cstdlib>
 #include <filesystem>
+#include <memory>
 #include <mutex>
+#include <optional>
+#include <thread>
 #include <utility>
+#include <vector>
 
 #include "appliance/base/alert_texts.h"
 #include "appliance/base/allocator.h"
 #include "appliance/base/exit_code.h"
+#include "appliance/base/locked_file.h"
+#include "appliance/base/log.h"
+#include "appliance/base/progress.h"
 #include "appliance/base/quoting.h"
 #include "appliance/base/state_marker.h"
 #include "appliance/base/systemd.h"
@@ -21,15 +30,15 @@
 #include "appliance/gateway/gateway.h"
 #include "appliance/gateway/relay/relay.h"
 #include "appliance/gateway/service/gateway_check.h"
-#include "appliance/gateway/service/gateway_control.h"
 #include "appliance/gateway/service/gateway_files.h"
-#include "appliance/gateway/service/gateway_notifier.h"
 #include "appliance/gateway/service/gateway_reload.h"
 #include "appliance/gateway/status/gateway_answer.h"
 #include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/gateway/status/gateway_losses.h"
 #include "appliance/gateway/status/gateway_web.h"
 #include "appliance/service/control/commands.h"
+#include "appliance/service/control/control_server.h"
+#include "appliance/service/notify/notifier.h"
 #include "appliance/service/reload.h"
 #include "appliance/service/status/status_text.h"
 #include "appliance/service/status/watch.h"
@@ -47,6 +56,143 @@ constexpr Nanoseconds kFinishCommandsLimit = std::chrono::seconds(8);        // 
 constexpr Nanoseconds kRetireTargetsLimit = std::chrono::seconds(5);
 // With Gateway::stop(), they stay below the unit's TimeoutStopSec.
 constexpr Nanoseconds kFinishOptionalLimit = std::chrono::seconds(2), kInterruptTargetsLimit = std::chrono::seconds(10);
+
+// The notifier of a gateway without a spool, through its reloads. Gateways can share a state directory, so each
+// configuration file has a state file of its own there.
+//
+// Threads: any, but configure() from one at a time.
+class GatewayNotifier {
+ public:
+  // `log` outlives it.
+  GatewayNotifier(std::string state_dir, const std::string& config_file, Log& log);
+
+  void configure(const Config& config);
+  void add_alerts(std::vector<Alert>& alerts);
+  void note(const std::vector<Alert>& alerts);
+  // If it returns false, the disk hangs, and this must not be destroyed.
+  bool stop();
+
+ private:
+  const std::string state_dir_, file_;
+  Log& log_;
+  std::unique_ptr<FileSystem> directory_;
+  std::mutex mutex_;  // guards the next member
+  std::shared_ptr<Notifier> notifier_;
+};
+
+GatewayNotifier::GatewayNotifier(std::string state_dir, const std::string& config_file, Log& log)
+    : state_dir_(std::move(state_dir)),
+      file_("notify-" + std::filesystem::path(config_file).stem().string() + ".state"),
+      log_(log) {}
+
+void GatewayNotifier::configure(const Config& config) {
+  if (!stop()) return log_.error("cannot apply [notify], because the disk hangs; reload again later");
+  if (std::error_code ignored; notify_settings(config) != nullptr && !directory_) {
+    std::filesystem::create_directories(state_dir_, ignored);
+    if (auto opened = open_state_directory(state_dir_)) directory_ = std::move(*opened);
+  }
+  auto next = make_notifier(config, {directory_.get(), nullptr, &log_, file_});
+  const std::lock_guard lock(mutex_);
+  notifier_ = std::move(next);
+}
+
+void GatewayNotifier::add_alerts(std::vector<Alert>& alerts) {
+  const std::lock_guard lock(mutex_);
+  if (!notifier_) return;
+  for (Alert& alert : notifier_->alerts()) alerts.push_back(std::move(alert));
+}
+
+void GatewayNotifier::note(const std::vector<Alert>& alerts) {
+  const std::lock_guard lock(mutex_);
+  if (!notifier_) return;
+  ApplianceStatus status;
+  status.running = status.is_gateway = true;
+  notifier_->note_alerts(alerts, status);
+}
+
+bool GatewayNotifier::stop() {
+  constexpr Nanoseconds kStopLimit = std::chrono::seconds(5);
+  std::unique_lock lock(mutex_);
+  const std::shared_ptr<Notifier> notifier = notifier_;
+  lock.unlock();
+  return !notifier || notifier->stop(Progress::now() + kStopLimit);
+}
+
+std::optional<std::uint64_t> socket_inode(const std::string& path) {
+  struct stat facts{};
+  return ::lstat(path.c_str(), &facts) == 0 ? std::optional<std::uint64_t>(facts.st_ino) : std::nullopt;
+}
+
+// A gateway's control socket: the device's control server, on a thread of its own.
+//
+// A gateway runs without the socket if it cannot have it, for example because another one uses the same configuration
+// file. It tries again every second.
+//
+// Threads: one constructs and stops it. The handler runs on the server's threads.
+class GatewayControl {
+ public:
+  // `log` outlives it.
+  GatewayControl(std::string socket, CallHandler handler, Log& log);
+  // Waits for the commands in progress.
+  ~GatewayControl();
+  GatewayControl(const GatewayControl&) = delete;
+  GatewayControl& operator=(const GatewayControl&) = delete;
+
+  // Removes the socket. Returns false if a command is still running after `limit`; the process must then exit.
+  bool stop(Nanoseconds limit);
+
+ private:
+  void listen();
+  bool owns_socket() const;
+
+  const std::string socket_;
+  const CallHandler handler_;
+  Log& log_;
+  std::optional<std::uint64_t> inode_;  // of the socket that this process made
+  bool has_warned_ = false;
+  ControlLoop loop_;
+  std::unique_ptr<ControlServer> server_;
+  std::thread thread_;
+};
+
+GatewayControl::GatewayControl(std::string socket, CallHandler handler, Log& log)
+    : socket_(std::move(socket)), handler_(std::move(handler)), log_(log) {
+  listen();
+  loop_.every(std::chrono::seconds(1), [this] { listen(); });
+  thread_ = std::thread([this] { loop_.run(); });
+  (void)::pthread_setname_np(thread_.native_handle(), "control");
+}
+
+GatewayControl::~GatewayControl() {
+  (void)stop(kSyncBound);
+}
+
+bool GatewayControl::owns_socket() const {
+  return inode_ && socket_inode(socket_) == inode_;
+}
+
+void GatewayControl::listen() {
+  if (owns_socket()) return;
+  const auto listening = listen_at(socket_);
+  if (!listening) {
+    if (!std::exchange(has_warned_, true))
+      log_.warning("no control socket; `status` and `reload` cannot reach this gateway, but SIGHUP does",
+                   {{"error", listening.error()}, {"setting", OwnWords{"control.socket"}}});
+    return;
+  }
+  inode_ = socket_inode(socket_);
+  has_warned_ = false;
+  if (server_) return server_->move_to(*listening);
+  server_ = std::make_unique<ControlServer>(loop_, *listening, handler_);
+}
+
+bool GatewayControl::stop(Nanoseconds limit) {
+  if (!thread_.joinable()) return true;
+  loop_.stop();
+  thread_.join();
+  if (owns_socket()) (void)::unlink(socket_.c_str());
+  return !server_ || server_->stop(Progress::now() + limit);
+}
 
 sigset_t block_gateway_signals() {
   sigset_t signals;

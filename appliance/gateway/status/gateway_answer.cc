@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "appliance/gateway/status/gateway_assessment.h"
-#include "appliance/gateway/status/target_waits.h"
 #include "appliance/service/status/refill_answer.h"
 #include "appliance/service/status/status_answer.h"
 

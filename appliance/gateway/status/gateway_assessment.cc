@@ -7,14 +7,45 @@
 #include <utility>
 
 #include "appliance/base/alert_texts.h"
-#include "appliance/gateway/fleet/fleet_text.h"
-#include "appliance/gateway/status/target_waits.h"
+#include "appliance/gateway/relay/target_memory.h"
 #include "appliance/service/status/status_text.h"
+#include "crypto/text.h"
 #include "forwarder/settings/login_files.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {
+
+constexpr Nanoseconds kLastingTrouble = std::chrono::minutes(1);
+
+bool fails_now(const RelayTargetStatus& target) {
+  return *target.code != '\0' || !target.holds.empty();
+}
+
+bool is_held_on_link(const FleetRow& row) {
+  return std::ranges::any_of(row.refused, [&](const std::string& code) {
+    return !is_gateway_code(code) && std::ranges::count(row.on_stick, code) == 0;
+  });
+}
+
+// The fleet view knows of no hold after a rejection. Otherwise a device without one has delivered elsewhere.
+std::map<const FleetRow*, std::uint64_t> lacking_by_row(const RelayTargetStatus& target, const FleetView& fleet) {
+  if (!target.required || target.progress.lacking.empty()) return {};
+  std::map<std::string, std::uint64_t> by_key;
+  for (const auto& [device, records] : target.progress.lacking) by_key.emplace(to_hex(device), records);
+  std::map<const FleetRow*, std::uint64_t> by_row;
+  for (const FleetRow& row : fleet.rows) {
+    if (!row.last_contact || !(target.accepts_nothing || is_held_on_link(row))) continue;
+    const auto found = by_key.find(row.fingerprint.substr(0, 2 * sizeof(KeyId)));
+    if (found != by_key.end()) by_row.emplace(&row, found->second);
+  }
+  return by_row;
+}
+
+// Whether it has failed for a minute.
+bool keeps_failing(const RelayTargetStatus& target) {
+  return fails_now(target) && std::max(target.progress.failing_for, target.progress.slow_for) >= kLastingTrouble;
+}
 
 void add_spool_advice(const RelayTargetStatus& target, std::vector<Alert>& alerts) {
   if (target.required && keeps_failing(target)) {
@@ -74,6 +105,31 @@ bool concerns_device(const Alert& alert, const FleetRow& row, const AwaitedTarge
 }
 
 }  // namespace
+
+bool delays_receipts(const RelayTargetStatus& target) {
+  return target.progress.slow_for >= kLastingTrouble || target.progress.delay >= TargetMemory::kSilentAfter;
+}
+
+AwaitedTargets awaited_targets(std::span<const RelayTargetStatus> targets, const FleetView& fleet) {
+  AwaitedTargets awaited;
+  std::vector<std::string> troubled;
+  for (const RelayTargetStatus& target : targets) {
+    if (!target.required || !(fails_now(target) || delays_receipts(target))) continue;
+    troubled.push_back(target.name);
+    for (const auto& entry : lacking_by_row(target, fleet)) awaited[entry.first].push_back(target.name);
+  }
+  // A silent target has reported no failure yet, and a restarted gateway has forgotten them.
+  for (const FleetRow& row : fleet.rows) {
+    if (!troubled.empty() && is_held_on_link(row)) awaited.try_emplace(&row, troubled);
+  }
+  return awaited;
+}
+
+std::uint64_t lacking_records(const RelayTargetStatus& target, const FleetView& fleet) {
+  std::uint64_t failed = 0;
+  for (const auto& entry : lacking_by_row(target, fleet)) failed += entry.second;
+  return std::max(failed, target.queued);  // a queued record may have failed before
+}
 
 GatewayStatus assess_gateway(GatewayStatus status, const FleetView& fleet) {
   std::vector<Alert>& alerts = status.alerts;

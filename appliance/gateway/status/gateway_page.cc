@@ -5,11 +5,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "appliance/gateway/fleet/alert_phrases.h"
 #include "appliance/gateway/fleet/fleet_text.h"
 #include "appliance/gateway/fleet/fleet_web.h"
 #include "appliance/gateway/status/gateway_assessment.h"
-#include "appliance/gateway/status/target_waits.h"
 #include "appliance/service/status/status_text.h"
 #include "appliance/service/web/page_summary.h"
 #include "appliance/service/web/read_only_server.h"

@@ -1,8 +1,11 @@
 #include "appliance/gateway/transport/nats_request_server.h"
 
+#include <fmt/format.h>
 #include <pthread.h>
+#include <sys/stat.h>
 
 #include <algorithm>
+#include <ctime>
 #include <random>
 #include <utility>
 
@@ -24,6 +27,23 @@ constexpr std::size_t kMostQueuedAnswers = 16384;                    // a large 
 // By default an export passes one response. This is as late as devices allow, so that the receipt can be that one.
 constexpr Nanoseconds kFirstHeartbeatAcrossAccounts = std::chrono::seconds(12);
 
+// In milliseconds since 1970. The packaged unit hides /proc/sys, which has the boot's id.
+std::int64_t boot_time() {
+  const auto read = [](clockid_t clock) {
+    timespec time{};
+    (void)::clock_gettime(clock, &time);
+    return std::chrono::seconds(time.tv_sec) + Nanoseconds(time.tv_nsec);
+  };
+  // A pause between the two readings can only make the result later.
+  constexpr int kReadings = 3;
+  Nanoseconds earliest = Nanoseconds::max();
+  for (int reading = 0; reading < kReadings; ++reading) {
+    const Nanoseconds uptime = read(CLOCK_BOOTTIME);
+    earliest = std::min(earliest, read(CLOCK_REALTIME) - uptime);
+  }
+  return std::chrono::floor<std::chrono::milliseconds>(earliest).count();
+}
+
 // The server writes "_R_." in place of the inbox when a request crosses accounts.
 bool crosses_accounts(std::string_view inbox) {
   return inbox.starts_with("_R_.");
@@ -36,6 +56,18 @@ std::vector<Header> reply_headers(std::string_view inbox, ByteView payload) {
 }
 
 }  // namespace
+
+// A slot is unique only within one network namespace of one running kernel.
+InstanceName::InstanceName(const std::string& service) : slot_(default_gateway_name(), service) {
+  struct stat network{};
+  std::string origin = fmt::format("{} {} {} ", slot_.text(), service, boot_time());
+  if (::stat("/proc/self/ns/net", &network) == 0) {
+    origin += std::to_string(network.st_ino);
+  } else {
+    origin += to_hex(fresh_nonce());
+  }
+  id_ = GatewayInstance{std::max(load_le<std::uint32_t>(short_digest(as_bytes(origin)).data()), 1U)};
+}
 
 bool is_inbox_subject(std::string_view subject) {
   constexpr std::size_t kLongestInbox = 256;

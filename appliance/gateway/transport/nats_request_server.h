@@ -21,13 +21,29 @@
 
 #include "appliance/base/log.h"
 #include "appliance/gateway/transport/gateway_readiness.h"
-#include "appliance/gateway/transport/instance_name.h"
 #include "appliance/gateway/transport/request_server.h"
+#include "appliance/service/config/writer_name.h"
+#include "forwarder/bundle/roll_call.h"
 #include "forwarder/clients/nats/nats_connection.h"
 
 namespace holdfast {
 
 inline constexpr const char* kGatewayQueueGroup = "holdfast-gateway";
+
+// The name by which devices address this gateway on NATS. Gateways that run at the same time must have different ones,
+// even on hosts that were cloned from one image. It stays the same when only the process restarts, so that devices need
+// not notice a silence first. Any other change costs each device one resend.
+class InstanceName {
+ public:
+  // `service` is what the gateway listens to. The name is reserved for as long as the object exists.
+  explicit InstanceName(const std::string& service);
+
+  GatewayInstance id() const { return id_; }
+
+ private:
+  const WriterName slot_;
+  GatewayInstance id_;
+};
 
 // A sender chooses its reply subject, and must not make the gateway publish into a stream or to the JetStream API.
 bool is_inbox_subject(std::string_view subject);

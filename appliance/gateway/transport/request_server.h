@@ -1,13 +1,19 @@
-// A transport on which a gateway receives messages: one message in, one reply out.
+// The transports on which a gateway receives messages: one message in, one reply out.
 //
 // Threads: any. The handler runs on a thread of the transport, so it must be quick.
 #pragma once
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
+#include <vector>
 
 #include "appliance/base/alert_code.h"
+#include "appliance/base/http/http_server.h"
+#include "appliance/base/log.h"
+#include "appliance/gateway/transport/gateway_readiness.h"
+#include "appliance/service/config/gateway_config.h"
 #include "crypto/key_pair.h"
 #include "spool/base/clock.h"
 
@@ -54,5 +60,29 @@ class RequestServer {
   virtual bool finish_requests(Nanoseconds limit) = 0;
   virtual State state() const = 0;
 };
+
+// All the transports of a gateway, with one numbering of their requests. The methods are those of RequestServer.
+//
+// Threads: any.
+class RequestServers {
+ public:
+  // Starts each transport that is configured. `readiness` and `log` outlive it.
+  RequestServers(const GatewayConfig& config, const SenderCheck& senders, const GatewayReadiness& readiness,
+                 const std::shared_ptr<BodyMemory>& uploads, const RequestServer::Handler& handler, Log& log);
+
+  void reply(std::uint64_t request, Bytes payload);
+  void set_early_reply(std::uint64_t request, const RequestServer::EarlyReply& make);
+  bool finish_requests(Nanoseconds limit);
+  std::vector<RequestServer::State> states() const;
+
+ private:
+  // A request's number is its server's own number times the number of servers, plus its index. A handler may reply
+  // while its server is being destroyed, so `servers_` must outlive `owned_`.
+  std::vector<RequestServer*> servers_;
+  std::vector<std::unique_ptr<RequestServer>> owned_;
+};
+
+// The sum of several states. It is receiving if any of them is, and has no `transport` or `alert`.
+RequestServer::State combined_state(const std::vector<RequestServer::State>& states);
 
 }  // namespace holdfast

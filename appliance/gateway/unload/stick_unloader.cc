@@ -12,7 +12,6 @@
 #include "appliance/gateway/devices/pending_claims.h"
 #include "appliance/gateway/devices/shared_key_sites.h"
 #include "appliance/gateway/fleet_notes.h"
-#include "appliance/gateway/unload/earlier_outcomes.h"
 #include "appliance/gateway/unload/stick_parts.h"
 #include "appliance/service/carry/carry_user.h"
 #include "appliance/service/carry/stick.h"

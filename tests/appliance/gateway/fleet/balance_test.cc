@@ -3,7 +3,7 @@
 
 #include <random>
 
-#include "appliance/gateway/balance/checkpoints.h"
+#include "appliance/gateway/balance/site_balance.h"
 #include "appliance/gateway/custody/site_accounts.h"
 #include "appliance/gateway/fleet/balance_text.h"
 #include "appliance/gateway/fleet/fleet_text.h"

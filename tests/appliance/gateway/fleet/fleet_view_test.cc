@@ -14,10 +14,9 @@
 #include <set>
 #include <thread>
 
-#include "appliance/gateway/fleet/alert_phrases.h"
 #include "appliance/gateway/fleet/contact_queue.h"
 #include "appliance/gateway/fleet/fleet_file.h"
-#include "appliance/gateway/fleet/fleet_reader.h"
+#include "appliance/gateway/fleet/fleet_monitor.h"
 #include "appliance/gateway/fleet/fleet_service.h"
 #include "appliance/gateway/fleet/fleet_text.h"
 #include "appliance/gateway/fleet/fleet_web.h"

@@ -1,4 +1,4 @@
-#include "appliance/gateway/transport/request_servers.h"
+#include "appliance/gateway/transport/request_server.h"
 
 #include <algorithm>
 #include <utility>
