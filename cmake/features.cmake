@@ -14,8 +14,8 @@ endmacro()
 holdfast_feature(gateway
   appliance/gateway/ appliance/service/config/gateway_config.
   appliance/cli/client/clear_balance. appliance/cli/client/gateway_verbs. appliance/cli/client/spool_unload.
-  appliance/cli/commands/enrolment_ appliance/cli/commands/fleet_ appliance/cli/commands/gateway_
-  appliance/cli/sync/local_balance. appliance/cli/sync/local_store. appliance/cli/sync/spool_unload.
+  appliance/cli/commands/fleet_ appliance/cli/commands/gateway_
+  appliance/cli/sync/spool_unload.
   appliance/cli/tree/gateway_config_option.)
 holdfast_feature(bundles forwarder/bundle/ forwarder/targets/gateway/)
 holdfast_feature(downlink appliance/cli/commands/outbox_ appliance/gateway/outbox/ appliance/intake/sources/gateway/)

@@ -45,7 +45,7 @@ const std::map<std::string, Names> kDoors = {
     {"zstd", {"forwarder/encoding/zstd.cc", "spool/columns/section.cc"}},
     {"protozero/", {"forwarder/targets/coherence/coherence_protocol.cc"}},
     {"toml++/", {"forwarder/settings/config_table.cc"}},
-    {"CLI/", {"appliance/cli/", "appliance/cli/tree/command_tree.h", "appliance/cli/tree/grouped_help.h"}},
+    {"CLI/", {"appliance/cli/", "appliance/cli/tree/command_tree.h"}},
     {"spdlog/", {"appliance/base/log.cc"}},
     {"systemd/", {"appliance/base/systemd.cc"}},
     {"boost/json",
@@ -310,8 +310,8 @@ TEST(Tidy, OnlyListedFilesSyncOrRename) {
       "appliance/service/carry/carried_lists.cc", "forwarder/delivery/state/sent_records.cc",
       "forwarder/uplink/uplink_store.cc", "spool/fs/slot_file.cc", "appliance/intake/saved_times.cc",
       // Directories, keys, owners and installed files.
-      "appliance/base/locked_file.cc", "appliance/cli/commands/image_prepare.cc",
-      "appliance/cli/commands/key_rotate.cc", "appliance/cli/sync/sync_user.cc",
+      "appliance/base/locked_file.cc", "appliance/cli/commands/image_commands.cc",
+      "appliance/cli/commands/key_commands.cc", "appliance/cli/sync/sync_user.cc",
       "appliance/service/config/key_file.cc", "appliance/cli/install/install.cc", "appliance/service/custody.cc",
       "appliance/cli/setup/device_identity.cc", "appliance/cli/setup/new_files.cc", "appliance/base/state_marker.cc",
   };

@@ -6,7 +6,6 @@
 #include "appliance/base/build_commit.h"
 #include "appliance/cli/tree/command_tree.h"
 #include "appliance/cli/tree/completion.h"
-#include "appliance/cli/tree/usage_error.h"
 #include "appliance/service/terminal/console.h"
 
 namespace holdfast {

@@ -4,14 +4,19 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <deque>
 #include <functional>
+#include <memory>
+#include <mutex>
 #include <thread>
 #include <utility>
+#include <vector>
 
+#include "appliance/base/http/http_server.h"
 #include "appliance/base/json.h"
 #include "appliance/cli/demo/demo_stream.h"
-#include "appliance/cli/demo/slow_hub.h"
 #include "appliance/service/config/config_file.h"
+#include "crypto/text.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -22,6 +27,69 @@ constexpr std::size_t kConfirmedPerReading = 3;  // so a backlog drains in half 
 constexpr std::uint64_t kCaughtUp = 5;           // records that are in flight in normal operation
 constexpr std::uint64_t kMaxCalmReadings = 500;  // between outages
 constexpr std::uint16_t kUsualWebPort = 8480;
+
+// The upstream of the web demo: an HTTP endpoint on loopback that confirms records only as fast as its owner allows, so
+// that a backlog drains slowly enough to watch. A record's payload is its number.
+//
+// Threads: one.
+class SlowHub {
+ public:
+  // Listens on the port that it had before, or else on a free one.
+  Result<void> start();
+  // Drops every connection, with the requests that were not confirmed.
+  void stop();
+  std::uint16_t port() const { return port_; }
+
+  // Confirms up to `count` waiting requests. Only numbers below `sent` are counted as received.
+  void confirm(std::size_t count, std::uint64_t sent);
+  // Distinct records.
+  std::uint64_t received() const { return received_; }
+
+ private:
+  struct Waiting {
+    Bytes payload;
+    Respond respond;
+  };
+
+  std::uint16_t port_ = 0;
+  std::vector<bool> seen_;
+  std::uint64_t received_ = 0;
+  std::mutex mutex_;
+  std::deque<Waiting> waiting_;         // guarded by mutex_; at most one request per connection
+  std::unique_ptr<HttpServer> server_;  // last, so that it stops first
+};
+
+Result<void> SlowHub::start() {
+  ServerOptions options;
+  options.listen = {"127.0.0.1", port_};
+  options.max_body_bytes = 1024;
+  auto server = HttpServer::start(options, {[this](ServerRequest request, Respond respond) {
+                                    const std::lock_guard lock(mutex_);
+                                    waiting_.push_back({std::move(request.body), std::move(respond)});
+                                  }});
+  if (!server) return server.error();
+  server_ = *std::move(server);
+  port_ = server_->port();
+  return {};
+}
+
+void SlowHub::stop() {
+  server_.reset();
+  waiting_.clear();
+}
+
+void SlowHub::confirm(std::size_t count, std::uint64_t sent) {
+  seen_.resize(static_cast<std::size_t>(sent));
+  const std::lock_guard lock(mutex_);
+  for (; count > 0 && !waiting_.empty(); --count, waiting_.pop_front()) {
+    const auto number = parse_decimal<std::size_t>(as_text(waiting_.front().payload));
+    if (number && *number < seen_.size() && !seen_[*number]) {
+      seen_[*number] = true;
+      ++received_;
+    }
+    waiting_.front().respond({201, "application/json", "{}"});
+  }
+}
 
 ListenAddress free_loopback_address() {
   return {"127.0.0.1", static_cast<std::uint16_t>(free_loopback_port())};

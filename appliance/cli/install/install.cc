@@ -6,22 +6,31 @@
 #include <pwd.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/types.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstdio>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <iterator>
+#include <map>
+#include <set>
 #include <utility>
+#include <vector>
 
 #include "appliance/base/quoting.h"
 #include "appliance/base/state_marker.h"
 #include "appliance/cli/install/service_plan.h"
-#include "appliance/cli/install/state_copy.h"
-#include "appliance/cli/install/trial_copies.h"
 #include "appliance/cli/setup/init_plan.h"
 #include "appliance/cli/setup/new_files.h"
+#include "appliance/cli/setup/state_entries.h"
 #include "appliance/service/config/config_file.h"
 #include "appliance/service/control/control_client.h"
+#include "spool/fs/file_system.h"
 #include "spool/fs/posix_file.h"
 
 namespace holdfast {
@@ -30,6 +39,117 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr const char* kPackagedConfig = "/usr/share/holdfast/holdfast.toml";
+
+using FirstCopies = std::map<std::pair<dev_t, ino_t>, fs::path>;
+
+bool keeps_synced_data(const fs::path& directory) {
+  const auto disk = open_posix_file_system(directory / ".");
+  const auto space = disk ? (*disk)->space() : disk.error();
+  return space && space->safe;
+}
+
+// The records of a pack are names of one file, so each pair of files is read once.
+using ComparedInodes = std::set<std::pair<ino_t, ino_t>>;
+
+bool have_same_content(const fs::path& one, const fs::path& other) {
+  std::ifstream first(one, std::ios::binary), second(other, std::ios::binary);
+  using Characters = std::istreambuf_iterator<char>;
+  return first && second && std::equal(Characters(first), Characters(), Characters(second), Characters());
+}
+
+bool is_copied_whole(const fs::path& original, const fs::path& copy, ComparedInodes& compared) {
+  struct stat from{};
+  struct stat to{};
+  if (::lstat(original.c_str(), &from) != 0) return false;
+  if (S_ISSOCK(from.st_mode) || original.filename() == "control.path") return true;  // neither is copied
+  if (::lstat(copy.c_str(), &to) != 0 || (from.st_dev == to.st_dev && from.st_ino == to.st_ino)) return false;
+  if (S_ISREG(from.st_mode))
+    return (from.st_nlink > 1 && !compared.emplace(from.st_ino, to.st_ino).second) || have_same_content(original, copy);
+  if (!S_ISDIR(from.st_mode)) return false;
+  std::error_code error;
+  for (fs::directory_iterator entry(original, error), end; !error && entry != end; entry.increment(error)) {
+    if (!is_copied_whole(entry->path(), copy / entry->path().filename(), compared)) return false;
+  }
+  return !error;
+}
+
+// The keys and the state that stay in a trial's directory after `holdfast install` has copied them. They would let
+// anyone with that directory read records or act as the device, and no later deletion would reach them.
+//
+// The trial's private keys and holdfast's entries of its state directory, if the service has each byte of them on a
+// file system that keeps synced data. Otherwise nothing. Call it once the copies are synced, and before the service can
+// start.
+std::vector<fs::path> proven_trial_copies(const ServicePlan& plan) {
+  // A device's and a gateway's trial in one directory share their state directory.
+  const bool is_shared =
+      name_exists(fs::path(plan.trial_file).replace_filename(plan.is_gateway ? kInitConfigFile : kGatewayConfigFile));
+  const bool has_state = plan.moves_state && name_exists(plan.trial_state);
+  if (is_shared || !keeps_synced_data(kServiceConfigDirectory) || (has_state && !keeps_synced_data(plan.unit_state)))
+    return {};
+  std::vector<fs::path> copies;
+  ComparedInodes compared;
+  std::error_code error;
+  auto entry = has_state ? fs::directory_iterator(plan.trial_state, error) : fs::directory_iterator();
+  for (; !error && entry != fs::directory_iterator(); entry.increment(error)) {
+    if (find_state_entry(entry->path().filename()) == nullptr) continue;
+    if (!is_copied_whole(entry->path(), plan.unit_state / entry->path().filename(), compared)) return {};
+    copies.push_back(entry->path());
+  }
+  for (const ServiceFile& file : plan.files) {
+    if (!file.is_trials_key) continue;
+    if (!is_copied_whole(file.from, fs::path(kServiceConfigDirectory) / file.name, compared)) return {};
+    copies.push_back(file.from);
+  }
+  return error ? std::vector<fs::path>() : copies;
+}
+
+Error state_copy_error(const fs::path& from, const std::string& why) {
+  return {ErrorKind::io, fmt::format("cannot copy {}: {}", from.string(), why)};
+}
+
+Result<void> copy_state_entry(const fs::path& from, const fs::path& to, uid_t user, gid_t group, FirstCopies& copies) {
+  struct stat facts{};
+  if (::lstat(from.c_str(), &facts) != 0) return state_copy_error(from, std::strerror(errno));
+  if (S_ISSOCK(facts.st_mode)) return {};
+  const bool is_directory = S_ISDIR(facts.st_mode);
+  if (!is_directory && !S_ISREG(facts.st_mode))
+    return state_copy_error(from, "it is a symbolic link or a special file; replace it with the real one");
+  std::error_code error;
+  const FirstCopies::key_type inode(facts.st_dev, facts.st_ino);
+  if (is_directory) {
+    fs::create_directory(to, error);
+  } else if (const auto first = copies.find(inode); first != copies.end()) {
+    fs::create_hard_link(first->second, to, error);
+  } else {
+    fs::copy_file(from, to, error);
+    if (facts.st_nlink > 1) copies.emplace(inode, to);
+  }
+  if (error) return state_copy_error(from, error.message());
+  const std::array<timespec, 2> times{facts.st_atim, facts.st_mtim};
+  if (::chmod(to.c_str(), is_directory ? 0700 : 0600) != 0 || ::utimensat(AT_FDCWD, to.c_str(), times.data(), 0) != 0 ||
+      ::chown(to.c_str(), user, group) != 0)
+    return state_copy_error(from, std::strerror(errno));
+  return {};
+}
+
+// Copies a state directory for another user. The copy keeps hard links, because the records of a pack share one file.
+// `to` is an empty directory, and nothing may write to `from` meanwhile. Does not sync. After an error, `to` holds a
+// part of the copy.
+Result<void> copy_state(const fs::path& from, const fs::path& to, uid_t user, gid_t group) {
+  FirstCopies copies;
+  std::error_code error;
+  for (fs::recursive_directory_iterator entry(from, error), end; !error && entry != end; entry.increment(error)) {
+    const fs::path name = entry->path().lexically_relative(from);
+    // One belongs to the file system, and the other names the old control socket.
+    if (name == "lost+found" || name.filename() == "control.path") {
+      entry.disable_recursion_pending();
+      continue;
+    }
+    HOLDFAST_TRY(copy_state_entry(entry->path(), to / name, user, group, copies));
+  }
+  if (error) return state_copy_error(from, error.message());
+  return {};
+}
 
 bool is_same_place(const fs::path& one, const fs::path& other) {
   std::error_code ignored;

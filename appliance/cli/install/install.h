@@ -3,7 +3,7 @@
 // Everything is first copied under temporary names and checked; an error up to there leaves no change. Then the trial's
 // configuration is renamed, the copies get their names, and the service's configuration comes last. Each step is
 // synced, so after a power loss at most one of the two can run, and the same command finishes the work. Only then are
-// the trial's keys and state deleted (trial_copies.h). No key or state of the service is replaced.
+// the trial's keys and state deleted. No key or state of the service is replaced.
 #pragma once
 
 #include <functional>

@@ -1,5 +1,4 @@
 // `holdfast sync`: delivers the backlog now, and waits for the result.
-
 #include "appliance/cli/sync/sync_command.h"
 
 #include <fmt/format.h>
@@ -11,14 +10,17 @@
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
+#include <memory>
 #include <mutex>
+#include <optional>
+#include <string>
 #include <utility>
 
 #include "appliance/base/state_marker.h"
 #include "appliance/cli/client/saved_alerts.h"
 #include "appliance/cli/client/source_survey.h"
 #include "appliance/cli/client/sync_locks.h"
-#include "appliance/cli/sync/sync_backend.h"
+#include "appliance/cli/sync/local_delivery.h"
 #include "appliance/cli/sync/sync_tracker.h"
 #include "appliance/cli/sync/sync_user.h"
 #include "appliance/cli/tree/command_tree.h"
@@ -42,6 +44,83 @@ constexpr int kMostSyncRecords = 1'000'000;  // their sequences are kept in memo
 constexpr Nanoseconds kSyncResponseLimit = std::chrono::seconds(5);
 constexpr Nanoseconds kShortestSyncPause = std::chrono::milliseconds(5);
 constexpr int kPausesInASync = 32;  // so that the last ones add about a twentieth to its time
+
+// A service that has been gone for longer is stopped rather than restarting.
+constexpr Nanoseconds kRestartWait = std::chrono::seconds(10);
+
+// Executes the commands of `holdfast sync`: in the service if it runs, and otherwise in a LocalDelivery. A service that
+// starts meanwhile gets the spool, because messages cannot be accepted without it. Threads: one.
+class SyncBackend {
+ public:
+  // `config` outlives it. `only_target` is empty for all targets. Unless `max_records` is 0, a service is an error.
+  SyncBackend(const CommandConfig& config, std::string key_file, std::string only_target, std::size_t max_records)
+      : loaded_(config),
+        key_file_(std::move(key_file)),
+        only_target_(std::move(only_target)),
+        max_records_(max_records) {}
+
+  // `unavailable` is worth a retry: the service may be restarting, or another command may have the spool.
+  Result<Json> ask(const std::string& command, const Json& arguments, Nanoseconds limit);
+
+  // If this process has been delivering: stops, closes the spool and returns a last response to `backlog`. Otherwise
+  // returns null.
+  Result<Json> finish();
+
+ private:
+  Result<void> start_local();
+
+  const CommandConfig& loaded_;
+  const std::string key_file_, only_target_;
+  const std::size_t max_records_;
+  std::optional<SecretKey> key_;  // kept, because it may be unreadable after the switch to the spool's owner
+  std::unique_ptr<LocalDelivery> local_;
+  std::optional<Nanoseconds> service_seen_;
+};
+
+Result<Json> SyncBackend::ask(const std::string& command, const Json& arguments, Nanoseconds limit) {
+  const Config& config = loaded_.config;
+  if (local_ && spool_is_requested(config)) {
+    service_seen_ = Progress::now();
+    auto last = finish();
+    if (!last || find_command(command).form == AnswerForm::backlog) return last;
+  }
+  if (local_) return local_->ask(command, arguments);
+  const auto client = ControlClient::connect(config.control.socket);
+  if (max_records_ > 0 && (client || service_seen_ || spool_is_requested(config)))
+    return Error{ErrorKind::io, "--max-records cannot limit a running service; stop the service first"};
+  if (client) {
+    service_seen_ = Progress::now();
+    return (*client)->ask(command, arguments, limit);
+  }
+  if (client.error().kind != ErrorKind::not_found) return client.error();
+  const bool may_return = service_seen_ && Progress::now() - *service_seen_ < kRestartWait;
+  if (may_return || loaded_.has_errors) return Error{ErrorKind::unavailable, "the service has stopped"};
+  if (spool_is_requested(config)) return Error{ErrorKind::unavailable, "the service is still starting"};
+  const Result<void> started = start_local();
+  // The key may be a credential that only the service can read, and the service may yet return.
+  if (!key_ && service_seen_)
+    return Error{ErrorKind::unavailable, "the service has stopped, and " + started.error().text, started.error().code};
+  if (!started) return started.error();
+  return local_->ask(command, arguments);
+}
+
+Result<void> SyncBackend::start_local() {
+  if (!key_) {
+    auto key = take_key_and_become_service_user(loaded_, key_file_);
+    if (!key) return key.error();
+    key_ = std::move(*key);
+    tell_unset_variables(loaded_.file, loaded_.warnings);
+  }
+  auto custody = open_custody(loaded_.config, *key_);
+  if (!custody) return custody.error();
+  local_ =
+      std::make_unique<LocalDelivery>(loaded_.config, loaded_.file, std::move(*custody), only_target_, max_records_);
+  return {};
+}
+
+Result<Json> SyncBackend::finish() {
+  return local_ ? LocalDelivery::finish(std::move(local_)) : Json();
+}
 
 struct SyncOptions {
   std::optional<std::string> target;

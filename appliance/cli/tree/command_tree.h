@@ -2,8 +2,10 @@
 #pragma once
 
 #include <CLI/CLI.hpp>
+#include <filesystem>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -11,6 +13,12 @@
 #include "appliance/cli/tree/command_registry.h"
 
 namespace holdfast {
+
+// `path` itself, unless it is a directory. Then it is `preferred` in there, or `other` if only that exists.
+std::string config_file_at(const std::string& path, const char* preferred, const char* other);
+
+// In a shared directory such as /tmp, another user could otherwise choose what the command reads and writes.
+bool belongs_to_caller(const std::filesystem::path& path);
 
 class CommandTree {
  public:
@@ -51,5 +59,8 @@ std::vector<const CLI::App*> subcommands_of(const CLI::App& parent);
 const CLI::App* find_subcommand(const CLI::App& parent, const std::string& name);
 // "holdfast spool list".
 std::string command_path(const CLI::App& command);
+
+// `parent` has no command called `word`.
+std::string unknown_command_text(const CLI::App& parent, const std::string& word);
 
 }  // namespace holdfast

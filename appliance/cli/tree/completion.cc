@@ -5,7 +5,6 @@
 #include <utility>
 #include <vector>
 
-#include "appliance/cli/tree/config_path.h"
 #include "appliance/service/config/any_config.h"
 #include "appliance/service/config/config_file.h"
 #include "appliance/service/control/record_filter.h"

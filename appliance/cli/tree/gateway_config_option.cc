@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "appliance/cli/setup/init_plan.h"
-#include "appliance/cli/tree/config_path.h"
 #include "appliance/service/terminal/console.h"
 #include "appliance/service/terminal/terminal_text.h"
 
