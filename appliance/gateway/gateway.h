@@ -29,7 +29,6 @@
 #include "appliance/gateway/refill/site_refill_service.h"
 #include "appliance/gateway/transport/bundle_queue.h"
 #include "appliance/gateway/transport/bundle_sink.h"
-#include "appliance/gateway/transport/gateway_readiness.h"
 #include "appliance/gateway/transport/request_server.h"
 #include "appliance/gateway/transport/sink_status.h"
 #include "appliance/service/config/gateway_config.h"

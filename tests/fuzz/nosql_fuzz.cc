@@ -1,5 +1,4 @@
 // Any bytes as a response of the Oracle NoSQL proxy, as a token and as a table's schema.
-#include "forwarder/targets/oracle_nosql/nosql_outcome.h"
 #include "forwarder/targets/oracle_nosql/nosql_session.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "appliance/base/progress.h"
-#include "appliance/gateway/refill/loss_refills.h"
 #include "appliance/gateway/refill/request_views.h"
 
 namespace holdfast {

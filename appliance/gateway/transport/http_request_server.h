@@ -11,7 +11,6 @@
 
 #include "appliance/base/http/http_server.h"
 #include "appliance/base/log.h"
-#include "appliance/gateway/transport/gateway_readiness.h"
 #include "appliance/gateway/transport/request_server.h"
 #include "appliance/service/config/gateway_config.h"
 

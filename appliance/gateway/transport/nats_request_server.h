@@ -20,7 +20,6 @@
 #include <vector>
 
 #include "appliance/base/log.h"
-#include "appliance/gateway/transport/gateway_readiness.h"
 #include "appliance/gateway/transport/request_server.h"
 #include "appliance/service/config/writer_name.h"
 #include "forwarder/bundle/roll_call.h"

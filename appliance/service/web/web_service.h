@@ -3,18 +3,31 @@
 // Threads: the owner constructs and destroys it. It calls the probe from threads of its own.
 #pragma once
 
+#include <condition_variable>
 #include <functional>
 #include <memory>
+#include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "appliance/base/activity.h"
 #include "appliance/base/log.h"
+#include "appliance/base/worker.h"
 #include "appliance/service/config/config.h"
 #include "appliance/service/status/appliance_status.h"
+#include "appliance/service/web/backlog_history.h"
 #include "appliance/service/web/html.h"
+#include "spool/base/result.h"
 
 namespace holdfast {
+
+// The backlog's history outlasts restarts in a file of one block. It is overwritten in place and never synced, so it
+// costs the flash little and can still be written on a full disk. A torn or missing file only empties the chart.
+//
+// Empty if the file is missing or damaged.
+BacklogHistory load_history(const std::string& path);
+Result<void> save_history(const std::string& path, const BacklogHistory& history);
 
 // What a gateway adds. No call waits for the network or the spool.
 class WebExtension {

@@ -1,7 +1,5 @@
 #include "forwarder/delivery/backlog/lane.h"
 
-#include <utility>
-
 #include "spool/base/check.h"
 
 namespace holdfast {

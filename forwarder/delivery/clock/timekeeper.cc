@@ -2,7 +2,11 @@
 
 #include <algorithm>
 
-#include "forwarder/delivery/clock/correction.h"
+#include "forwarder/delivery/clock/clock_state.h"
+#include "forwarder/encoding/dropped_file.h"
+#include "forwarder/encoding/utc_time.h"
+#include "spool/record/piece_header.h"
+#include "spool/record_time.h"
 
 namespace holdfast {
 namespace {
@@ -19,6 +23,58 @@ constexpr Nanoseconds kMisdatedWarningLasts = std::chrono::minutes(10);  // once
 constexpr int kReleaseBurst = 16;
 constexpr Nanoseconds kReleaseEvery = std::chrono::hours(1);
 constexpr int kReleaseFactorBeforeFix = 4;  // so many times more while a fix is expected
+
+// Gives a record the times that follow from what its boot has learned (D10). Pure.
+
+// A date that differs by less does not overrule a clock that is set: it has whole seconds, arrives late, and comes from
+// a server that may lack NTP itself.
+constexpr Nanoseconds kToleratedClockError = std::chrono::minutes(1);
+
+// A file was written in this boot if its time is one that the unset clock showed before the record was accepted.
+// Pieces stay, because they are corrected one by one and must agree.
+void correct_file_times(const BootTimes& boot, Nanoseconds booted_at, Nanoseconds boot_clock, Envelope& envelope) {
+  using std::chrono::seconds;
+  constexpr seconds kSlack{2};  // for the rounding of UnsetClock
+  if (!boot.unset || !has_file_time(envelope) || find_header(envelope, kPieceHeader)) return;
+  const Nanoseconds first = seconds(boot.unset->offset_s);
+  const Nanoseconds last = first + std::min<Nanoseconds>(boot_clock, seconds(boot.unset->until_s)) + kSlack;
+  const auto corrected = [&](Nanoseconds time) {
+    const bool is_of_boot = time > std::max(first, Nanoseconds(0)) && time <= last && time < kEarliestTrueTime;
+    return (is_of_boot ? time - first + std::chrono::round<std::chrono::milliseconds>(booted_at) : time).count();
+  };
+  envelope.origin.timestamp_ns = corrected(Nanoseconds(envelope.origin.timestamp_ns));
+  std::string& header = std::ranges::find(envelope.headers, kModifiedHeader, &Header::name)->value;
+  const std::int64_t modified = parse_time(header).value_or(0), now = corrected(Nanoseconds(modified));
+  if (now != modified) header = format_time(now);
+}
+
+// Whether the estimate is about a clock that shows `wall`. It says nothing against one that has been set since.
+bool overrules_clock(const ClockEstimate& estimate, Nanoseconds wall, Nanoseconds boot_clock) {
+  const auto is_near = [&](Nanoseconds offset) {
+    return wall > boot_clock + offset - kToleratedClockError && wall - kToleratedClockError < boot_clock + offset;
+  };
+  return wall < kEarliestTrueTime || (is_near(estimate.clock_offset) && !is_near(estimate.booted_at));
+}
+
+// The best that a record may get. A target that may have stored it keeps what it got then.
+enum class TimeBasis : std::uint8_t { clock, estimate, fix };
+
+// `boot_clock` is that of its acceptance. Only a fix makes the record trusted.
+void correct_record(const BootTimes& boot, TimeBasis basis, Nanoseconds boot_clock, WallTime& accepted,
+                    Envelope& envelope) {
+  if (basis == TimeBasis::fix && !boot.fixes.empty()) {
+    const auto time = boot.true_time(boot_clock);
+    if (!time) return;
+    correct_file_times(boot, *time - boot_clock, boot_clock, envelope);
+    return correct_times(*time, accepted, envelope);
+  }
+  const ClockEstimate* estimate = basis == TimeBasis::clock ? nullptr : boot.estimate_at(boot_clock);
+  if (estimate == nullptr) return;
+  correct_file_times(boot, estimate->booted_at, boot_clock, envelope);
+  if (accepted.trusted || !overrules_clock(*estimate, accepted.since_1970, boot_clock)) return;
+  correct_times(estimate->booted_at + boot_clock, accepted, envelope);
+  accepted.trusted = false;
+}
 
 auto* boot_of_run(auto& boots, std::uint32_t run) {
   const auto found = std::ranges::lower_bound(boots, run, {}, &BootTimes::last_run);

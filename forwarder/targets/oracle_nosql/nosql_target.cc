@@ -1,7 +1,6 @@
 #include "forwarder/targets/oracle_nosql/nosql_target.h"
 
 #include "crypto/text.h"
-#include "forwarder/targets/oracle_nosql/nosql_outcome.h"
 
 namespace holdfast {
 namespace {

@@ -12,7 +12,7 @@
 #include "appliance/gateway/devices/claim_acceptance.h"
 #include "appliance/gateway/devices/claim_receiver.h"
 #include "forwarder/bundle/claim_files.h"
-#include "forwarder/delivery/heartbeat.h"
+#include "forwarder/delivery/contacts.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/targets/gateway/claim_sender.h"
 #include "tests/appliance/gateway/enrolled.h"

@@ -1,9 +1,9 @@
 // A hub's requests to its sites, without a running gateway (appliance/gateway/refill/RULES.md).
 #include <gtest/gtest.h>
 
-#include "appliance/gateway/refill/loss_refills.h"
 #include "appliance/gateway/refill/request_file.h"
 #include "appliance/gateway/refill/request_store.h"
+#include "appliance/gateway/refill/request_views.h"
 #include "crypto/digest.h"
 #include "forwarder/bundle/health_report.h"
 #include "forwarder/bundle/part.h"

@@ -5,7 +5,7 @@
 
 #include "appliance/base/progress.h"
 #include "appliance/base/worker.h"
-#include "appliance/service/network_watch.h"
+#include "appliance/service/deliveries.h"
 #include "tests/support/net/network_namespace.h"
 #include "tests/support/patience.h"
 #include "tests/support/sim/simulated_clock.h"

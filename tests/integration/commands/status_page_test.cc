@@ -9,7 +9,7 @@
 
 #include "appliance/cli/demo/child_process.h"
 #include "appliance/service/web/html.h"
-#include "appliance/service/web/status_sampler.h"
+#include "appliance/service/web/web_service.h"
 #include "tests/integration/scene.h"
 #include "tests/support/net/free_port.h"
 #include "tests/support/temporary_directory.h"

@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "appliance/base/progress.h"
-#include "appliance/intake/sources/http/relayed_headers.h"
 #include "appliance/intake/sources/http/request_subject.h"
 #include "crypto/digest.h"
 #include "crypto/text.h"

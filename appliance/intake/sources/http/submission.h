@@ -13,6 +13,7 @@
 #include <variant>
 #include <vector>
 
+#include "appliance/base/http/http_message.h"
 #include "appliance/intake/origin_counter.h"
 #include "appliance/intake/rows/line_splitter.h"
 #include "appliance/intake/source.h"
@@ -26,6 +27,11 @@ namespace holdfast {
 // With it, each line of the body is stored as if it had come in a request of its own. The Idempotency-Key is
 // "ID#N" for the first line, and N rises with each line. The response then has the field "numbered".
 inline constexpr std::string_view kNumberedLinesHeader = "Holdfast-Numbered-Lines";
+
+// What a source with `relay` makes of a request's headers (BEHAVIOUR.md, "Relaying"). Pure.
+
+// Whether it is a credential for the server, and not one for a proxy or of the connection.
+bool is_relayed_credential(const Header& header);
 
 // The N of an id "ID#N".
 inline std::optional<std::uint64_t> line_number_of(std::string_view id) {

@@ -18,7 +18,6 @@
 #include "appliance/service/web/metrics.h"
 #include "appliance/service/web/read_only_server.h"
 #include "appliance/service/web/status_page.h"
-#include "appliance/service/web/status_sampler.h"
 #include "appliance/service/web/web_service.h"
 #include "forwarder/settings/quantity.h"
 #include "tests/support/net/free_port.h"

@@ -7,7 +7,7 @@
 
 #include "forwarder/code.h"
 #include "forwarder/net/connect_hook.h"
-#include "forwarder/targets/oracle_nosql/nosql_outcome.h"
+#include "forwarder/targets/oracle_nosql/nosql_session.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/forwarder/targets/documented_answers.h"
 #include "tests/forwarder/targets/oracle_nosql/nosql_proxy.h"
