@@ -46,6 +46,7 @@ JSON_SECTIONS = {
     "appliance/service/status/*": ["STATUS", "RECORDS"],
     "appliance/gateway/status/*": ["STATUS"],
     "*preview*": ["PREVIEW"],
+    "appliance/intake/sources/directory/directory_source_factory.cc": ["PREVIEW"],
     "appliance/intake/*": ["STATUS"],
     "*unload*": ["CARRY"],
     "appliance/service/carry/*": ["CARRY"],
@@ -79,8 +80,7 @@ OTHER_JSON = {
     "appliance/service/notify/notify_state.cc": "",  # appliance/service/notify/RULES.md
     "appliance/service/notify/notify_message.cc": "",  # `format` in keys.md, like the next
     "appliance/service/notify/notify_policy.cc": "",
-    "appliance/service/tail/tail_feed.cc": "",  # between `tail` and the service, like the next two
-    "appliance/service/tail/tail_feed.cc": "tail_json",
+    "appliance/service/tail/tail_feed.cc": "tail_json",  # between `tail` and the service, like the next
     "appliance/cli/commands/tail_command.cc": "",
     "appliance/gateway/fleet/bucket_session.cc": "",  # the JetStream API
     "appliance/intake/sources/nats/listener/stream_replies.cc": "",  # likewise, like the next
