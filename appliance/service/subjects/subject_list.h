@@ -12,7 +12,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "appliance/service/config/config.h"
+#include "appliance/service/subjects/subject_watch.h"
 #include "crypto/bytes.h"
 
 namespace holdfast {

@@ -5,7 +5,7 @@ namespace holdfast {
 
 // Throws, and so fails the test, if the table has another type.
 template <typename Factory, typename Table>
-Factory factory_of(const Table& table) {
+const Factory& factory_of(const Table& table) {
   return dynamic_cast<const Factory&>(*table.factory);
 }
 

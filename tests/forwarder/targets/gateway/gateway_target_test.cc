@@ -881,16 +881,16 @@ TEST(GatewayFactory, ReadsAndChecksItsKeys) {
   ASSERT_EQ(::chmod(world.key_file().c_str(), 0640), 0);
   const Configured by_stick(keys);
   EXPECT_EQ(by_stick.errors + by_stick.warnings, "");
-  EXPECT_FALSE(by_stick.traits().uses_network);
-  EXPECT_EQ(by_stick.traits().gateway->resend_after, std::chrono::days(7));
+  EXPECT_FALSE(by_stick.factory->traits().uses_network);
+  EXPECT_EQ(by_stick.factory->traits().gateway->resend_after, std::chrono::days(7));
   expect_held(deliver(*by_stick.factory->create(), random_records(2, 10)), "stick_only");
 
   const Configured full(keys + "url = \"hub\"\nsubject = \"up.bundles\"\ncompress = false\nresend_after = \"2d\"");
   EXPECT_EQ(full.errors + full.warnings, "");
-  EXPECT_TRUE(full.traits().uses_network);
+  EXPECT_TRUE(full.factory->traits().uses_network);
   EXPECT_EQ(full.factory->options().subject, "up.bundles");
-  EXPECT_FALSE(full.traits().gateway->compress);
-  EXPECT_EQ(full.traits().gateway->resend_after, std::chrono::days(2));
+  EXPECT_FALSE(full.factory->traits().gateway->compress);
+  EXPECT_EQ(full.factory->traits().gateway->resend_after, std::chrono::days(2));
 
   const auto expect_in = [](const std::string& text, const char* part) {
     EXPECT_NE(text.find(part), std::string::npos) << part << " is not in: " << text;
