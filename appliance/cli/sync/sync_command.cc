@@ -141,7 +141,7 @@ void let_features_end_sync(SyncBackend& backend, bool has_succeeded, const std::
   Json arguments = Json::Fields{{"sync_succeeded", has_succeeded}};
   while (!stop.stop_requested() && Progress::now() < deadline) {
     const auto response = backend.ask("backlog", arguments, kEndResponseLimit);
-    if (!response || !(*response)["ending_sync"].flag()) return;
+    if (!response || !(*response)["notifying"].flag()) return;
     arguments = Json();
     std::this_thread::sleep_for(kEndPoll);
   }

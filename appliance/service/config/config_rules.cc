@@ -324,8 +324,8 @@ void check_gateway_rules(const Config& config, Findings& findings) {
   for (const RouteConfig& route : config.routes) check_route_targets(config, route, findings);
   check_required_target(config, findings);
   warn_of_unreachable_routes(config, findings);
-  validate_features(config, findings);
   if (!config.takes_custody) return;
+  validate_features(config, findings);
   for (const TargetConfig& target : config.targets) check_keep_order(target, findings);
   check_spool(config, findings);
   check_optional_backlogs(config, findings);

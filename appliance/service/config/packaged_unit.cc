@@ -12,6 +12,7 @@
 #include "appliance/service/config/installation.h"
 #include "appliance/service/config/source_files.h"
 #include "forwarder/settings/config_table.h"
+#include "spool/base/ascii.h"
 #include "spool/fs/transient_path.h"
 
 namespace holdfast {
@@ -129,8 +130,11 @@ std::vector<ConfiguredPath> configured_paths(const std::string& config_file) {
   std::erase_if(paths, [](const ConfiguredPath& path) { return !path.certain; });
   for (const SourceConfig& source : device.sources) {
     const auto* drop = std::any_cast<DropDirectory>(&source.origin);
-    const auto path = std::ranges::find(paths, source.lines.of("directory"), &ConfiguredPath::line);
-    if (drop == nullptr || path == paths.end()) continue;
+    if (drop == nullptr) continue;
+    const auto path = std::ranges::find_if(paths, [&](const ConfiguredPath& one) {
+      return one.line == source.lines.of("directory") && trim_ends(one.path, "/") == trim_ends(drop->path, "/");
+    });
+    if (path == paths.end()) continue;
     path->exclude = drop->exclude;
     path->only_reads = drop->only_reads;
   }

@@ -190,7 +190,7 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
                                             {"faults", faults_of_targets(status)},
                                             {"unreported_losses", unreported_losses(premises, status)},
                                             {"reporting", reports_in_progress(status)},
-                                            {"ending_sync", is_ending_sync},
+                                            {"notifying", is_ending_sync},
                                             {"sources", std::move(sources)},
                                             {"status", status_answer(status)}});
 }
