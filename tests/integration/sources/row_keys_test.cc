@@ -71,8 +71,9 @@ TEST(RowKeys, Init_FindsTheTitleThatNamesTheLogger_AndEachPointHasIt) {
            {R"(S/N: A7; Battery: 87%%)", ",logger=A7"},
            {R"(Serial_number:\n1042\nProject: Weir)", ",logger=1042"},
            {R"(Station: Mill\nInterval: 60)", ",logger=Mill"},
-           {R"(Weir\nPlot: 7\nExported: 2026-03-02 11:00)", ",logger=Weir/7"},
-           {R"(Export\nWeir)", ",logger=Export/Weir"},
+           {R"(Site: Mill\nPlot: 7\nExported: 2026-03-02 11:00)", ",logger=Mill/7"},
+           {R"(Serial: 11\nChannel: 2\nOperator: Anna)", ",logger=11/2"},
+           {R"(Station: Mill\nFile name: a7.csv\nMax: 21)", ",logger=Mill"},
            {R"(Battery: 3.61 V)", ""}}) {
     shell.ok(fmt::format(R"(rm -rf box; mkdir -p in; printf '{}\nTime,V\n{}' >in/a.csv)", titles,
                          R"(2026-03-02T10:00:00Z,1\n2026-03-02T10:01:00Z,2\n)"));
@@ -81,6 +82,9 @@ TEST(RowKeys, Init_FindsTheTitleThatNamesTheLogger_AndEachPointHasIt) {
     const std::string points = shell.ok("holdfast preview files.drop in/a.csv -c box");
     EXPECT_CONTAINS(points, ",file=a.csv" + tag + ' ');
   }
+  shell.ok(R"(printf 'Site: Mill\nOperator: Anna\nTime,V\n2026-03-02T10:00:00Z,1\n' >in/a.csv)");
+  EXPECT_CONTAINS(shell.init("unclear --from ./in --split csv --to out"), "It is unclear which title");
+  EXPECT_EQ(file_text(shell / "unclear/holdfast.toml").find("logger = "), std::string::npos);
   shell.ok(R"(printf '%s\n' '"TOA5","Mill","CR300","1042","OS 9","CPU:a.CR3","77","Hour"' '"TIMESTAMP","RECORD","V"' \
               '"TS","RN","m"' '"","","Avg"' '"2026-03-02 10:00:00",1,2.5' '"2026-03-02 11:00:00",2,2.6' >in/a.csv)");
   EXPECT_CONTAINS(shell.init("toa5 --from ./in --split csv --to out"), "its logger Mill/CR300/1042 ");

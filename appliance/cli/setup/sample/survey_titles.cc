@@ -40,12 +40,13 @@ TitleMeaning meaning_of_label(std::string_view label) {
   for (std::string_view rest = lower; !rest.empty();) {
     const std::string_view word = take_until(rest, " ");
     if (word.empty() || is_title_word(word, " no nr num number ")) continue;
-    if (is_title_word(word, " rows records samples readings lines points count battery "))
+    if (is_title_word(word, " rows records samples readings lines points count battery interval min max mean file "))
       return TitleMeaning::changing;
     if (is_title_word(word, " serial serialno serialnumber sn seriennummer seriennr serie série imei mac eui ")) {
       meaning = TitleMeaning::serial;
     } else if (meaning != TitleMeaning::serial) {
-      const bool is_name = is_title_word(word, " logger datalogger station device id name site location standort ");
+      const bool is_name = is_title_word(
+          word, " logger datalogger station device id name site location standort room meter sensor channel ");
       meaning = is_name ? TitleMeaning::name : TitleMeaning::unclear;
     }
   }
@@ -132,18 +133,32 @@ std::vector<LoggerTitle> titles_with_meanings(std::string_view titles) {
   return found;
 }
 
-// Keeps all titles if there is no terminal, because too many only repeat rows, whereas too few merge loggers.
-void ask_for_logger_title(std::vector<LoggerTitle>& titles, const std::string& path, const Ask& ask) {
+// Returns false, and keeps all titles, if there is no answer.
+bool ask_for_logger_title(std::vector<LoggerTitle>& titles, const std::string& path, const Ask& ask) {
   std::string question = fmt::format("{} has these titles:\n", escape_line(path));
   for (std::size_t n = 0; n < titles.size(); ++n)
     question += fmt::format("{:3}  {}\n", n + 1, escape_line(titles[n].text));
-  question += "Which names the logger? Give its number, or 0 for none [all]:";
+  question += "Which names the logger? Give its number, or 0 for none:";
   for (std::optional<std::string> answer = ask(question); answer && !answer->empty(); answer = ask(question)) {
     const std::size_t number = parse_decimal<std::size_t>(*answer).value_or(SIZE_MAX);
     if (number > titles.size()) continue;
     titles = number == 0 ? std::vector<LoggerTitle>() : std::vector{titles[number - 1]};
-    return;
+    return true;
   }
+  return false;
+}
+
+// Too few titles would merge loggers, and one like "Operator: Anna" would divide a logger's series.
+bool can_choose_unasked(const std::vector<LoggerTitle>& titles) {
+  return std::ranges::all_of(titles, [](const LoggerTitle& one) {
+    return one.meaning != TitleMeaning::unclear || one.text.find_first_of("0123456789") != std::string::npos;
+  });
+}
+
+bool have_distinct_patterns(const std::vector<LoggerTitle>& titles) {
+  return std::ranges::all_of(titles, [&](const LoggerTitle& one) {
+    return !one.pattern.empty() && std::ranges::count(titles, one.pattern, &LoggerTitle::pattern) == 1;
+  });
 }
 
 }  // namespace
@@ -163,10 +178,12 @@ void settle_logger_title(InitPlan& plan, const SampledFiles& files, const Ask& a
         return one.meaning == TitleMeaning::changing && has_title_date(one.text);
       }))
     return;
-  const TitleMeaning best = std::ranges::max(titles, {}, &LoggerTitle::meaning).meaning;
-  std::erase_if(titles, [&](const LoggerTitle& one) { return one.meaning < std::max(best, TitleMeaning::unclear); });
-  if (best == TitleMeaning::unclear) ask_for_logger_title(titles, file->start.path, ask);
-  if (titles.size() > kMostLoggerPatterns || std::ranges::count(titles, "", &LoggerTitle::pattern) > 0) {
+  const bool has_serial = std::ranges::count(titles, TitleMeaning::serial, &LoggerTitle::meaning) > 0;
+  const TitleMeaning least = has_serial ? TitleMeaning::name : TitleMeaning::unclear;
+  std::erase_if(titles, [&](const LoggerTitle& one) { return one.meaning < least; });
+  const bool is_settled = std::ranges::count(titles, TitleMeaning::unclear, &LoggerTitle::meaning) == 0 ||
+                          ask_for_logger_title(titles, file->start.path, ask) || can_choose_unasked(titles);
+  if (!is_settled || titles.size() > kMostLoggerPatterns || !have_distinct_patterns(titles)) {
     sample.notes += fmt::format(
         "\nIt is unclear which title of {} names the logger. If loggers share a file name, set\n"
         "`csv.logger` to a pattern like \"Serial: *\" before their rows are sent.\n",
