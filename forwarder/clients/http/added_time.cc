@@ -19,6 +19,7 @@
 #include "spool/base/byte_scan.h"
 #include "spool/record/identity.h"
 #include "spool/record/non_finite.h"
+#include "spool/record/subject.h"
 
 namespace holdfast {
 namespace {
@@ -44,6 +45,12 @@ void put_text(Bytes& out, std::string_view text) {
 const char* member_name_rule(std::string_view value) {
   const bool right = !value.empty() && value.size() <= kMaxFieldPath && is_utf8(value);
   return right ? nullptr : "must be the name of a JSON field, of 1 to 256 bytes";
+}
+
+// ThingsBoard's own paths and topics name no sensor, and the first holds a token.
+bool is_telemetry_subject(std::string_view subject) {
+  static const std::vector<std::string> patterns{"api.v1.*.telemetry", "v1.devices.me.telemetry", "v2.t"};
+  return any_pattern_matches(patterns, subject);
 }
 
 const char* plain_subject_rule(std::string_view value) {
@@ -256,7 +263,7 @@ bool AddedTime::append(const Envelope& envelope, std::string_view site, ByteView
   if (wrap_.empty() || is_piece(envelope)) return append_with_time(envelope, payload, out);
   std::string origin(site_prefix_ ? site : "");
   // A bare value is named after its subject already.
-  if (!plain_subject_.empty() && envelope.subject != plain_subject_ &&
+  if (!plain_subject_.empty() && envelope.subject != plain_subject_ && !is_telemetry_subject(envelope.subject) &&
       (bare_json_text(as_text(payload)).find_first_of("{[") == 0 || payload_is_query(envelope)))
     origin.append(origin.empty() ? "" : "/").append(topic_of_subject(envelope.subject));
   Bytes converted, dated;

@@ -205,6 +205,8 @@ TEST_F(PresetOption, Thingsboard_NamesValuesAfterTheirTopic_UnlessThereIsOnlyOne
   shell_.ok(R"(echo '{"temp":4}' >object && echo 4 >number)");
   EXPECT_CONTAINS(shell_.ok("holdfast preview barn.climate object -c one"), R"({"temp":4})");
   EXPECT_CONTAINS(shell_.ok("holdfast preview barn.climate object -c all"), R"({"barn/climate/temp":4})");
+  shell_.init("any --preset thingsboard --to mqtt://t0ken@127.0.0.1:1" + listen());
+  EXPECT_CONTAINS(shell_.ok("holdfast preview api.v1.T0KEN.telemetry object -c any"), R"({"temp":4})");
   EXPECT_CONTAINS(shell_.ok("holdfast preview barn.climate number -c all"), R"({"barn.climate":4})");
 }
 
