@@ -30,6 +30,9 @@ constexpr std::uint32_t kBackoffsBeforeSearch = 3;
 constexpr std::ptrdiff_t kSearchPause = 16, kSearchEnd = 32;
 // D14. A record whose connection ends after this time has had no response, whatever the target calls it.
 constexpr Nanoseconds kHungAfter = std::chrono::seconds(10);
+// D14. A receiver that refuses half of all requests refuses a record so often once in 16 million.
+constexpr std::uint32_t kMostChanceFailures = 24;
+constexpr Nanoseconds kLongestChance = std::chrono::minutes(5), kBackoffByChance = std::chrono::seconds(8);
 
 const char* code_for_status(const Outcome& outcome) {
   if (*outcome.state != '\0') return outcome.state;
@@ -150,6 +153,7 @@ void Blame::record_accepted(const SendAttempt& attempt) {
   const std::uint32_t failed_tests = std::max(streak_.outage.failures(), tested ? tested->pause().failures() : 0);
   if (++accepted_ - accepted_at_failure_ >= kAcceptedToResetPatience || failed_tests >= kTestsOfAnOutage)
     patience_ = kLeastPatience;
+  if (attempt.pending->failures.strikes > 0) erratic_until_ = attempt.began + kLongestChance;
   const DueRecord& record = attempt.pending->record;
   delivered_.insert(record);
   sites_.note_accepted(record);
@@ -234,6 +238,11 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   }
   const bool is_rejection = outcome.kind == OutcomeKind::rejected;
   Failures& failures = pending.failures;
+  failures.may_be_chance = outcome.kind == OutcomeKind::retry && now < erratic_until_ && pending.is_state &&
+                           !is_urgent(pending.record) && !link_.is_metered() &&
+                           failures.attempts < kMostChanceFailures &&
+                           (failures.attempts == 0 || now < failures.first_at + kLongestChance);
+  if (failures.may_be_chance && failures.strikes > 0) is_strike = false;
   // Many records that fail again cost more than one, so their waits grow faster.
   if (is_strike) failures.strikes += failures.strikes > 0 && streak_.several_failed ? 2 : 1;
   if (is_rejection) streak_.rejected_cost += attempt.cost;
@@ -270,6 +279,7 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   failures.kicked = false;
   failures.awaits_cost = link_.is_metered();
   failures.back_off(backlog_.window().backoff, link_.is_metered(), random_());
+  if (failures.may_be_chance) failures.backoff_until = std::min(failures.backoff_until, now + kBackoffByChance);
   if (failures.patience_ends > now) failures.backoff_until = std::min(failures.backoff_until, *failures.patience_ends);
   if (attempt.tests_target || attempt.tests_lane) {
     backlog_.next_round();
@@ -443,6 +453,9 @@ void Blame::apply_refusal(const SendAttempt& attempt, const Outcome& outcome, co
   const bool searches = std::max(pause().failures(), of_lane.failures()) >= kBackoffsBeforeSearch &&
                         !link_.is_metered() && continues_search(backlog_, attempt, outcome, accepted_);
   TrackedRecord pending = charge(attempt, outcome, decided.strike, now);
+  PartialLane* partial = tested != nullptr ? tested->partial() : nullptr;
+  if (partial != nullptr && partial->note_failed_test(pending.record.envelope.subject, outcome, link_.is_metered()))
+    tested->pause().skip(false);
   const LaneKey lane = refused_lane(pending.record, outcome);
   doubt(attempt, outcome.kind == OutcomeKind::hold_lane ? lane : LaneKey(), now);
   note_evidence(pending.record, outcome, decided);

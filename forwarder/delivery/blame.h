@@ -173,6 +173,7 @@ class Blame {
   Streak streak_;
   std::optional<Mark> just_failed_;
   std::uint64_t accepted_ = 0, accepted_at_failure_ = 0;
+  Nanoseconds erratic_until_{0};  // it has lately accepted a record that it had refused among accepted ones
   bool awaits_recovery_ = false;  // a lane of partly delivered records began after the last accepted one
   bool is_unconfirmed_ = false;   // failures were forgotten, and no record has been accepted since
   std::uint32_t failed_tests_ = 0;

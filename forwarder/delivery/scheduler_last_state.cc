@@ -24,7 +24,8 @@ bool has_hung(const TrackedRecord& pending) {
 
 // An alarm does not wait for that many attempts (D2).
 bool is_waited_for(const TrackedRecord& pending) {
-  return !is_urgent(pending.record) && !has_hung(pending) && pending.failures.attempts < kAttemptsBeforePassing;
+  return !is_urgent(pending.record) && !has_hung(pending) &&
+         (pending.failures.attempts < kAttemptsBeforePassing || pending.failures.may_be_chance);
 }
 
 bool seems_bad(const TrackedRecord& pending) {
@@ -64,7 +65,8 @@ const TrackedRecord* Scheduler::just_failed() const {
   const Lane* lane = backlog_.lane_of(failed->record);
   const Nanoseconds retry_at = std::max(blame_.pause().end(Urgency::ordinary),
                                         lane != nullptr ? lane->pause().end(Urgency::ordinary) : Nanoseconds(0));
-  if (is_waited_for(*failed) && retry_at <= failed->failures.last_at + kLongestWaitForRetry) return nullptr;
+  const bool is_soon = retry_at <= failed->failures.last_at + kLongestWaitForRetry;
+  if (is_waited_for(*failed) && (is_soon || failed->failures.may_be_chance)) return nullptr;
   const bool is_conclusive = failed->failures.attempts >= kQuickAttempts || has_hung(*failed);
   return is_conclusive || blame_.pause().is_active() ? failed : nullptr;
 }

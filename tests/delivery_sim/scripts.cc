@@ -5,6 +5,7 @@
 #include <set>
 
 #include "tests/delivery_sim/boots_without_time.h"
+#include "tests/delivery_sim/busy_receiver.h"
 #include "tests/delivery_sim/downloads.h"
 #include "tests/delivery_sim/drains.h"
 #include "tests/delivery_sim/hub_commands.h"
@@ -560,6 +561,7 @@ void run_script(std::uint64_t seed, Journal& journal) {
   if (seed % 3 == 1 && journal.violations.empty()) run_downloads(seed, journal);
   if (seed % 3 == 2 && journal.violations.empty()) run_refill(seed, journal);
   if (journal.violations.empty()) run_drains(seed, journal);
+  if (journal.violations.empty()) run_busy_receiver(seed, journal);
   if (journal.violations.empty()) run_large_files(seed, journal);
   if (journal.violations.empty()) run_hub_commands(seed, journal);
   if (journal.violations.empty()) run_relay(seed, journal);

@@ -63,6 +63,7 @@ struct Failures {
   bool awaits_cost = false;                  // on a budget: until its batch ends, `wasted` is an estimate
   bool kicked = false;                       // the next attempt needs no wait and no retry share
   bool of_one_route = false;                 // it last failed at a gateway's target that only some routes use
+  bool may_be_chance = false;                // the target refuses requests at random, so it is not taken for bad (D14)
 
   // Only for the requests of an ordered relay (D12).
   std::optional<Nanoseconds> patience_ends{};  // while its answers may be final: from then on they are rejections
