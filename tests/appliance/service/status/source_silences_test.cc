@@ -259,7 +259,7 @@ TEST_F(SilentListener, ProducersThatRetry_LeaveNoGap_AlsoIfTheKeyIsRemovedLater)
 }
 
 TEST_F(SilentListener, SourceWhoseInputWaits_HasNoGap) {
-  sources[0].factory = nullptr;
+  sources[0].listen.reset();
   restart_after(48h);
   EXPECT_FALSE(is_silent());
 }
