@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 MAX_BEGINNER_WORDS = 3500
-MAX_MANUAL_WORDS = 55_000
+MAX_MANUAL_WORDS = 62_000
 MANUAL = ["docs/start", "docs/guides", "docs/reference"]
 INDEX = Path("docs/README.md")
 TOUR = Path("docs/development/tour.md")
@@ -37,7 +37,7 @@ def findings() -> Iterator[str]:
         yield f"README.md and docs/start have {words} words, but may have {MAX_BEGINNER_WORDS}: move details to a guide"
     words = sum(len(page.read_bytes().split()) for folder in MANUAL for page in Path(folder).rglob("*.md"))
     if words > MAX_MANUAL_WORDS:
-        yield f"the manual has {words} words, but may have {MAX_MANUAL_WORDS}: move details beside the code"
+        yield f"the manual has {words} words, but may have {MAX_MANUAL_WORDS}: cut what no owner needs"
     index = INDEX.read_text()
     for page in sorted(set(INDEX.parent.rglob("*.md")) - {INDEX}):
         # Hosting sites look for the security policy there.

@@ -1,5 +1,5 @@
 // The keys of a closed segment, in a file beside it: what tells, years later, that a record is there already, without
-// reading the segment or keeping it in memory. Format: BEHAVIOUR.md, "Key index". Threads: one.
+// reading the segment or keeping it in memory. Format: FORMAT.md, "Key index". Threads: one.
 #pragma once
 
 #include <string>

@@ -1,5 +1,5 @@
 // One record as one line of an archive: a contract with whoever reads it. The line and its two digests are specified in
-// BEHAVIOUR.md, "Archive format". Pure.
+// FORMAT.md, "Archive format". Pure.
 #pragma once
 
 #include <array>

@@ -1,6 +1,6 @@
 // A directory as an archive: every record is one line (archive_line.h) of a file that is appended to and rotated. For
 // whoever reads files from their beginning to their end, or follows them: a line that was synced never changes, and a
-// file that is no longer the last never grows. Files and rotation: BEHAVIOUR.md, "Archive format".
+// file that is no longer the last never grows. Files and rotation: docs/reference/targets/file.md.
 //
 // A record is reported delivered after the window it was written in was synced, once, and the segment's name with it.
 //

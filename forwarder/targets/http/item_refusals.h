@@ -1,5 +1,5 @@
 // Finds the refusals that two well-known APIs report inside a successful response: Elasticsearch's bulk API, and OTLP.
-// RESPONSES.md, "Refusals inside a success", is the specification. Pure; accepts any bytes.
+// RULES.md, "Refusals inside a success", is the specification. Pure; accepts any bytes.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// Decides which stream may confirm a record (BEHAVIOUR.md, "Which confirmation counts").
+// Decides which stream may confirm a record (RULES.md, "Which confirmation counts").
 //
 // A publish reaches every stream that takes its subject, including streams behind leaf connections, and each of them
 // responds. Where possible the intended stream is found and checked before the record is sent. Otherwise the stream

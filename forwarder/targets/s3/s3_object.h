@@ -1,5 +1,5 @@
-// What an S3 target makes of a record: a contract with whoever reads the bucket (BEHAVIOUR.md, "Object
-// format"). A compressed object has no Content-Encoding that somebody on the way could undo. Pure.
+// What an S3 target makes of a record: a contract with whoever reads the bucket (FORMAT.md).
+// A compressed object has no Content-Encoding that somebody on the way could undo. Pure.
 #pragma once
 
 #include <functional>

@@ -1,4 +1,4 @@
-// The set-up of appliance/gateway/SCALING.md: stateless gateways write to a replicated stream, and readers deliver from
+// The set-up of docs/guides/fleet/scaling.md: stateless gateways write to a replicated stream, and readers deliver from
 // it.
 #include <fmt/format.h>
 #include <gtest/gtest.h>

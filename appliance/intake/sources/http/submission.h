@@ -28,7 +28,7 @@ namespace holdfast {
 // "ID#N" for the first line, and N rises with each line. The response then has the field "numbered".
 inline constexpr std::string_view kNumberedLinesHeader = "Holdfast-Numbered-Lines";
 
-// What a source with `relay` makes of a request's headers (BEHAVIOUR.md, "Relaying"). Pure.
+// What a source with `relay` makes of a request's headers (RULES.md, "Relaying"). Pure.
 
 // Whether it is a credential for the server, and not one for a proxy or of the connection.
 bool is_relayed_credential(const Header& header);

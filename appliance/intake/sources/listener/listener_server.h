@@ -1,5 +1,5 @@
 // The sockets of an MQTT or NATS listener, all on one thread. It bounds connections, memory and slow clients
-// (../mqtt/listener/BEHAVIOUR.md, "Limits"), and leaves the protocol to ListenerPeer.
+// (RULES.md, "Limits"), and leaves the protocol to ListenerPeer.
 //
 // Each turn reads once from every connection that has input, passes all their messages to the inbox together, and
 // writes once to every connection that has output. A client beyond a bound is not read, so TCP slows it down. The

@@ -7,7 +7,7 @@
 //    own directory since.
 // 5. These hold for two loggers that write equal files, and for a last line that was seen without its ending.
 //
-// The limits in the source's OVERWRITTEN_FILES.md and BEHAVIOUR.md are the only exceptions, and
+// The limits in the source's RULES.md and docs/reference/sources/directory.md are the only exceptions, and
 // this file and model_logger.h mark the readings that they cover.
 //
 // HOLDFAST_SEED is the first seed, and HOLDFAST_FOLLOW_SEEDS their number.
