@@ -305,7 +305,8 @@ Result<void> Intake::skip_own_output(Nanoseconds now) {
   // A producer that waits may be the target itself, which would delete the only copy after an acknowledgement. The
   // verdict tells the source that this refusal is final.
   for (Incoming& one : skipped) one.verdict.kind = VerdictKind::duplicate;
-  if (are_from_other_sites || !source_.decline(skipped, "the message is holdfast's own output")) (void)source_.acknowledge(skipped);
+  if (are_from_other_sites || !source_.decline(skipped, "the message is holdfast's own output"))
+    (void)source_.acknowledge(skipped);
   count_hand();
   return {};
 }
