@@ -238,8 +238,8 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   }
   const bool is_rejection = outcome.kind == OutcomeKind::rejected;
   Failures& failures = pending.failures;
-  failures.may_be_chance = outcome.kind == OutcomeKind::retry && now < erratic_until_ && pending.is_state &&
-                           !is_urgent(pending.record) && !link_.is_metered() &&
+  failures.may_be_chance = outcome.kind == OutcomeKind::retry && !has_no_response(outcome) && now < erratic_until_ &&
+                           pending.is_state && !is_urgent(pending.record) && !link_.is_metered() &&
                            failures.attempts < kMostChanceFailures &&
                            (failures.attempts == 0 || now < failures.first_at + kLongestChance);
   if (failures.may_be_chance && failures.strikes > 0) is_strike = false;
@@ -559,7 +559,7 @@ void Blame::pass_over_site(const DueRecord& record, const Outcome& outcome, Nano
 // The target's own wait begins in target_down(), once for the batch.
 void Blame::apply_target_failure(const SendAttempt& attempt, const Outcome& outcome, const FailureEvidence& seen,
                                  const FailureCharge& decided, Nanoseconds now) {
-  TrackedRecord pending = charge(attempt, outcome, decided.strike, now);
+  TrackedRecord pending = charge(attempt, hold_target(outcome.state), decided.strike, now);
   if (now - attempt.began >= kHungAfter) pending.failures.code = "no_answer";
   const LaneKey lane = lane_name(pending.record, outcome, true);
   doubt(attempt, {}, now);
