@@ -33,6 +33,8 @@ constexpr Nanoseconds kHungAfter = std::chrono::seconds(10);
 // D14. A receiver that refuses half of all requests refuses a record so often once in 16 million.
 constexpr std::uint32_t kMostChanceFailures = 24;
 constexpr Nanoseconds kLongestChance = std::chrono::minutes(5), kBackoffByChance = std::chrono::seconds(8);
+// One record that is accepted after a strike may only have been repaired.
+constexpr Nanoseconds kErraticForEach = std::chrono::seconds(30);
 
 const char* code_for_status(const Outcome& outcome) {
   if (*outcome.state != '\0') return outcome.state;
@@ -153,7 +155,9 @@ void Blame::record_accepted(const SendAttempt& attempt) {
   const std::uint32_t failed_tests = std::max(streak_.outage.failures(), tested ? tested->pause().failures() : 0);
   if (++accepted_ - accepted_at_failure_ >= kAcceptedToResetPatience || failed_tests >= kTestsOfAnOutage)
     patience_ = kLeastPatience;
-  if (attempt.pending->failures.strikes > 0) erratic_until_ = attempt.began + kLongestChance;
+  if (attempt.pending->failures.strikes > 0)
+    erratic_until_ =
+        std::min(std::max(erratic_until_, attempt.began) + kErraticForEach, attempt.began + kLongestChance);
   const DueRecord& record = attempt.pending->record;
   delivered_.insert(record);
   sites_.note_accepted(record);

@@ -43,9 +43,9 @@ add_simulation(full delivery_sim_scripts_whole --scripts --seeds 1..100)
 # In 7055 and 14266, other records join a batch after a failure with a large response.
 # In 3314 and 11164, a record hangs while its subject's newest one waits.
 # In 5270, a large record follows a failure on a budget. In 6161, one cut hits records of several subjects.
-# In 6865, a record ends each connection of an erratic target.
+# In 6865, a record ends each connection of an erratic target. In 18006, an outage follows one repaired record.
 # In 9325, connections fail on a budget after one record has. In 19581, a lane's newest record gets a successor.
-foreach(seed 3314 5270 6161 6865 7055 9325 10410 11164 14266 17760 19581)
+foreach(seed 3314 5270 6161 6865 7055 9325 10410 11164 14266 17760 18006 19581)
   add_simulation(extended delivery_sim_${seed} --seed ${seed})
 endforeach()
 # A subject gets a lane while that of its site has skipped one of its records.
